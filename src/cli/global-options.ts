@@ -3,7 +3,7 @@ import { NODE_NUMBER_MAX } from './cluster/layout.ts'
 import type { GlobalOptions } from './options.ts'
 import { addressList, wholeNumber } from './parse/arguments.ts'
 
-/** Short, because a user is waiting at the terminal. */
+/** The default for `--timeout-ms`. It is short, because a user is waiting at the terminal. */
 const TIMEOUT_MS = 5_000
 
 export function addGlobalOptions(program: Command): void {
@@ -23,7 +23,8 @@ export function addGlobalOptions(program: Command): void {
     )
     .option('--certificates <path>', 'TLS directory from dure certificates create')
     .option('--etcd <host:port,...>', 'etcd endpoints; prefix with https:// for TLS', (text) =>
-      // A comma in a password must not split it: half of a password cannot be recognized and redacted.
+      // If the list contains credentials, split it only at commas that follow a port. A password may contain a comma,
+      // and half of a password could not be recognized and redacted in error messages.
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
     .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')
@@ -45,7 +46,8 @@ export function addGlobalOptions(program: Command): void {
         'read consistency; strong by default, except in leaderless keyspaces',
       )
         .choices(readLevels)
-        // Validated in the hook below, once the command is known, because a command may define its own levels.
+        // Accept any text here. The `preAction` hook below validates the level once the command is known, because a
+        // command may define its own `--consistency` levels.
         .argParser((text) => text),
     )
     .addOption(

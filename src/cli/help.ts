@@ -2,7 +2,10 @@ import { type Command, Help, type HelpConfiguration } from 'commander'
 import type { Style } from './output/style.ts'
 import { pathOf, storeFlags, storeFlagsUsedBy } from './store-flags.ts'
 
-/** Global options that every command accepts, but that only these commands read. */
+/**
+ * Maps a global option to a pattern of the commands that use it. Every command accepts the option, but only the help of
+ * a matching command lists it.
+ */
 const readBy: Readonly<Record<string, RegExp>> = {
   keyspace: /^(put|get|delete|list|watch|import|up|link (?!list).+)$/,
   consistency: /^(get|list|query)$/,

@@ -21,7 +21,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       interrupted.abort(new DureError('aborted', `interrupted by ${signal}`, { outcome: 'unknown' }))
     } else if (performance.now() - interruptedAtMs > SAME_SIGNAL_MS) {
       killed.abort()
-      // Give the listeners of `killed` a second to clean up.
+      // Exit after one second, which gives the listeners of the `killed` signal time to clean up.
       setTimeout(() => process.exit(exitCodes.interrupted), 1_000).unref()
     }
   })

@@ -37,7 +37,10 @@ export interface LocalCluster {
   readonly layout: Layout
 }
 
-/** Errors: `unavailable` if no cluster was started in the directory, `invalid` if the options select a remote store. */
+/**
+ * Returns the local cluster that the options select. Errors: `unavailable` if no cluster was started in the directory,
+ * `invalid` if the options select a remote store.
+ */
 export function localCluster(options: GlobalOptions, command: string): LocalCluster {
   const elsewhere = storeElsewhere(options)
   if (elsewhere !== undefined) {

@@ -88,8 +88,8 @@ function emptyProgram(context: CommandContext, version: string, args: readonly s
 }
 
 /**
- * Commander echoes a rejected argument, or the value of `--option=value`. Each argument is redacted separately,
- * because a password is easier to recognize there than in the whole message.
+ * Redacts passwords in a Commander usage error, which echoes a rejected argument or the value of `--option=value`. Each
+ * argument is redacted separately, because a password is easier to recognize in one argument than in the whole message.
  */
 function redactUsageError(text: string, args: readonly string[]): string {
   const values = args.map((argument) => argument.replace(/^--[\w-]+=/, ''))
@@ -140,7 +140,8 @@ function reportError(context: CommandContext, args: readonly string[], error: un
     return
   }
   say(context, `${styles.stderr('bad', 'error')}  ${error.message}`)
-  // Only single writes get an outcome line. An import reports its own progress.
+  // Only `put` and `delete` print a line that says whether the failed write may have taken effect. An import reports
+  // its own progress.
   const isWrite = args.some((argument) => ['put', 'delete'].includes(argument))
   if (!isWrite || error.code === 'invalid') return
   const outcome = {

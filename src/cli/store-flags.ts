@@ -16,14 +16,14 @@ export const storeFlags = [
 ] as const
 export type StoreFlag = (typeof storeFlags)[number]
 
-/** How a command treats each store flag. A flag that is in neither list is refused. */
+/** How a command treats the global flags that select a store. A flag in neither `uses` nor `harmless` is rejected. */
 interface Rule {
   readonly uses: readonly StoreFlag[]
   /** Flags that are ignored with a warning, because the command's result is correct without them. */
   readonly harmless: readonly StoreFlag[]
   /** What the command does. The error message for a rejected flag prints it after the command's name. */
   readonly does: string
-  /** Replaces the default advice, "omit --flag". */
+  /** For each flag, the advice that the error prints when the flag is rejected (default: "omit --flag"). */
   readonly advice?: Partial<Record<StoreFlag, string>>
 }
 
@@ -55,7 +55,7 @@ const local: Rule = {
 }
 const wholeLocal: Rule = { ...local, does: 'works on all nodes of a local cluster' }
 const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
-/** For commands whose argument names the node. */
+/** The store flag rule for commands that act on one node of a local cluster, which their argument names. */
 const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
 const linkPair: Rule = {
   uses: ['certificates', 'base-port'],
@@ -63,8 +63,8 @@ const linkPair: Rule = {
   does: 'works on the two clusters that its arguments name',
 }
 /**
- * For commands that run their own nodes. A store flag is refused, because the verdict could be mistaken for one about
- * that store.
+ * The store flag rule for commands that start their own nodes to test them. A flag that selects another store is
+ * rejected, because the user could mistake the test's verdict for one about that store.
  */
 const ownCluster: Rule = { uses: [], harmless: [...LOCAL, 'certificates'], does: 'runs its own nodes' }
 const noStore: Rule = { uses: [], harmless: storeFlags, does: 'uses no store' }
@@ -97,7 +97,7 @@ type RuleOf = Rule | ((own: Record<string, unknown>, operands: readonly string[]
 const all = (rule: Rule, names: string): Record<string, Rule> =>
   Object.fromEntries(names.split(/,\s+/).map((name) => [name, rule]))
 
-/** The rule of each command. A test checks that every command of the program has an entry. */
+/** Maps each command to the rule for its store-selecting flags. A test checks that every command has an entry. */
 export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(
     anyStore,
@@ -208,7 +208,7 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     throw new DureError('invalid', `${found}: omit it`)
   }
   const warn = (flag: StoreFlag, reason: string): void => {
-    // With --json, stderr holds only an error in JSON.
+    // With --json, skip the warning, because stderr must contain nothing but a JSON error.
     if (program.opts().json) return
     say(context, `${context.styles.stderr('warn', 'warning')}  --${flag} is ignored: ${reason}`)
   }

@@ -29,7 +29,10 @@ export interface Exported {
 
 type Chunks = AsyncIterable<string | Uint8Array>
 
-/** A scan restarts if its snapshot is lost, for example in a leader change. */
+/**
+ * Maximum number of attempts to scan the keyspace. A scan restarts if the snapshot that it reads is lost, for example
+ * in a leader change.
+ */
 const SCAN_ATTEMPTS = 3
 
 /**
@@ -80,7 +83,8 @@ async function writeLines(
   const settings = store.guarantees.leaderless ? await settingsOf(store, keyspace, call) : undefined
   const isLeaderless = settings?.copy === 'quorum'
   const hasSiblings = isLeaderless && settings.conflicts === 'siblings'
-  // The range reads all nodes, so the siblings are read from all replicas too.
+  // In a leaderless keyspace, a range read queries all nodes. To match it, read each key's siblings (concurrent values)
+  // from all replicas: `read` is the number of replicas that must respond.
   const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
   const isSnapshot = !isLeaderless && !(settings?.copy === 'consensus' && consistency === 'eventual')
   const progress = new Progress(context.shell.stderr)

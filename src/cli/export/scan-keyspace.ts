@@ -33,7 +33,10 @@ export async function* scanKeyspace(
   yield await complete(rows)
 }
 
-/** A range returns only one value of each key, so each key is read again. */
+/**
+ * Adds each key's siblings (concurrent values) to the rows of a range read. A range read returns only one value per
+ * key, so each key is read again with `get`.
+ */
 async function withSiblings(
   store: KeyValueStore,
   rows: readonly Entry[],

@@ -13,7 +13,10 @@ interface Cells {
 
 type OwnColumn = 'key' | 'value' | 'siblings'
 
-/** With more distinct fields than this, the values are maps and not records, and each is written to one cell. */
+/**
+ * Maximum number of CSV columns for the fields of the exported values. If the values have more distinct field names,
+ * they are treated as maps, and each whole value is written to one cell.
+ */
 const COLUMNS_MAX = 1_000
 const BATCH_CHARACTERS = 64 << 10
 
@@ -100,7 +103,10 @@ function valueJson({ encoding, value }: FileRecord['record'], line: string): str
   }
 }
 
-/** Numbers, booleans, arrays and objects keep their JSON text, which is never a formula. */
+/**
+ * Converts a JSON value to the text of a CSV cell. Only strings need formula escaping: numbers, booleans, arrays and
+ * objects keep their JSON text, which a spreadsheet never runs as a formula.
+ */
 function cellOf(json: string): string {
   if (json === 'null') return ''
   return json.startsWith('"') ? asText(JSON.parse(json)) : json

@@ -4,7 +4,7 @@ import { type CellRequest, decideCell } from '../../proof/guarantees/decide-cell
 // Skip stack traces: simulated clients create many errors, and the table never shows a stack.
 Error.stackTraceLimit = 0
 
-// Pool thread: receives a request and posts the resulting table cell.
+// Worker thread entry point: simulates the requested cell of the guarantees table, and posts the result.
 parentPort?.on('message', (question: CellRequest) => {
   void decideCell(question).then((cell) => parentPort?.postMessage(cell))
 })

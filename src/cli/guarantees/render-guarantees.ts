@@ -4,7 +4,7 @@ import { type LevelName, levelNames, levels } from '../../proof/guarantees/level
 import { FAULT_PHASE_MS } from '../../proof/guarantees/run-trial.ts'
 import { counted } from '../../proof/verify/checks/anomaly-list.ts'
 
-/** The page `docs/guarantees.md`. */
+/** Renders the simulation results as the Markdown of `docs/guarantees.md`. */
 export function renderGuarantees(cells: readonly Cell[], seeds: number): string {
   const cellOf = ({ name }: KeyspaceKind, level: LevelName): Cell =>
     cells.find((cell) => cell.kind === name && cell.level === level)!

@@ -82,7 +82,7 @@ export class BatchSender {
         if (!(error instanceof DureError) || error.outcome === 'unknown') outcome = 'unknown'
         const waitingSinceMs = Math.max(beganAtMs, this.#progressedAtMs)
         this.failure ??= signal?.aborted ? signal.reason : this.#reasonToStop(error, waitingSinceMs)
-        // An abort ends the backoff early, and the next iteration handles it.
+        // Wait before retrying. If the signal aborts, the wait ends early and the next iteration handles the abort.
         if (this.failure === undefined) await this.#pause(error as DureError, attempt)
       }
     }
@@ -96,8 +96,8 @@ export class BatchSender {
   }
 
   /**
-   * Returns undefined if the batch should be retried. A retry is safe: it writes the same bytes, and no newer write
-   * of these keys is in flight.
+   * Returns the error that stops the import, or undefined if the failed batch should be retried. A retry is safe: it
+   * writes the same bytes, and no newer write of these keys is in flight.
    */
   #reasonToStop(error: unknown, waitingSinceMs: number): unknown {
     const mayTryAgain =

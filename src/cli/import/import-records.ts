@@ -15,7 +15,7 @@ import { stoppedImport } from './stopped-import.ts'
 import { type Write, WriteQueue } from './write-queue.ts'
 
 export interface ImportOptions {
-  /** Undefined for a file from `dure export`, whose records have their own keys. */
+  /** Builds each record's key. Undefined for a file from `dure export`, whose records include their keys. */
   readonly key: KeyTemplate | undefined
   readonly keyspace: string
   /** Maximum number of records in flight. */
@@ -78,7 +78,7 @@ export async function importRecords(
   } catch (error) {
     unreadable = error
   }
-  // Also after an unreadable record, so that the records before it are written.
+  // Flush the queue even if a record could not be read, so that the records before it are written.
   await sender.finish()
   const failure = sender.failure ?? unreadable
   if (failure !== undefined) throw stoppedImport(failure, sender)

@@ -7,12 +7,12 @@ import type { Entry } from '../export/entry-line.ts'
 import { showValue } from '../output/value.ts'
 import type { Write } from './write-queue.ts'
 
-/** Writes a batch. Calling it again with the same batch must give the same result. */
+/** Writes a batch of imported records to the store. It must be idempotent, because a failed batch is retried. */
 export type WriteBatch = (batch: readonly Write[], options: CallOptions) => Promise<unknown>
 
 /** How an import writes to one kind of keyspace. */
 export interface ImportTarget {
-  /** A batch may have only one key. */
+  /** Whether each batch is limited to one key, because the keyspace cannot commit several keys together. */
   readonly commitsOneKey: boolean
   /** Throws `invalid` if the keyspace cannot hold the entry. */
   readonly check: (entry: Entry) => void
@@ -21,7 +21,11 @@ export interface ImportTarget {
 
 type Element = ValueChange[1]
 
-/** Errors: `unsupported` if records with a key template are imported into counters or sets. */
+/**
+ * Returns the `ImportTarget` that writes records to the given kind of keyspace.
+ *
+ * Errors: `unsupported` if records with a key template are imported into counters or sets.
+ */
 export async function importTarget(
   store: KeyValueStore,
   { keyspace, template }: { readonly keyspace: string; readonly template: string | undefined },
@@ -61,7 +65,8 @@ const siblingsTarget = (store: KeyValueStore): ImportTarget => ({
     const { operation, siblings } = batch[0]!
     if (siblings === undefined) return plainTarget(store).write(batch, options)
     const { key, value, ttlMs } = operation
-    // Each write replaces only the values that were there before, so the written values become siblings.
+    // Every put below replaces only the state that is read here, not the other puts. The store therefore treats the
+    // puts as concurrent, and keeps all their values as siblings.
     const replaces = await store.get(key, options)
     for (const one of [value, ...siblings]) await store.put(key, one, { ...options, ttlMs, replaces })
     return undefined
@@ -93,7 +98,8 @@ function crdtTarget(store: KeyValueStore, type: ValueType, replicas: number): Im
         await store.update!(key, changes, options)
       } catch (cause) {
         if (type === 'set' || !(cause instanceof DureError) || cause.outcome !== 'unknown') throw cause
-        // Not retryable: the update may still arrive after the next read, and would then count twice.
+        // Report this failure as not retryable. The unconfirmed counter update may still be applied after a retry has
+        // read the counter, and the amount would then be added twice.
         const message = `the update of a counter was not confirmed (${cause.message})`
         throw new DureError('unavailable', message, { cause, outcome: 'unknown', retryable: false })
       }

@@ -4,7 +4,7 @@ import { peek } from './peek.ts'
 import { type FileRecord, readRecords } from './read-records.ts'
 import { toUtf8 } from './to-utf8.ts'
 
-/** The flags that say how a file is written. */
+/** The `dure import` flags that describe the format of the input file. */
 export interface FileOptions extends TableOptions {
   readonly format?: 'json' | 'jsonl' | 'csv' | 'tsv' | undefined
   readonly encoding?: string | undefined
@@ -47,12 +47,13 @@ export async function* readFile(
   yield* readTable(all, { ...source, separator: source.separator ?? (format === 'tsv' ? '\t' : undefined) })
 }
 
-/** The first characters, without whitespace and the byte order mark. */
+/** Decodes the first characters of a file, without whitespace and the byte order mark, to detect its format. */
 const startOf = (bytes: Uint8Array): string =>
   new TextDecoder().decode(bytes.subarray(0, BEGINNING_BYTES), { stream: true }).replaceAll(/\s/g, '')
 
 function isJson(name: string, start: string): boolean {
   if (start === '' || /\.(json|jsonl|ndjson)$/i.test(name)) return true
-  // The title or first column of a table may also start with a bracket.
+  // A file with a CSV or TSV extension needs stronger evidence of being JSON, because the title or first cell of a
+  // table may also start with a bracket.
   return /\.(csv|tsv|tab)$/i.test(name) ? /^(\{"|\[\{|\[\]$)/.test(start) : /^[[{]/.test(start)
 }

@@ -155,7 +155,7 @@ class Scanner {
       const record = JSON.parse(json)
       return { record, json: /[\r\n]/.test(json) ? compactJson(json) : json, number }
     } catch (error) {
-      // The line and column that V8 adds are those in the record, not in the file.
+      // Remove the line and column from V8's message: they are relative to the record, not to the file.
       const problem = (error as Error).message.replace(/ \(line .*\)$/, '').replaceAll(/\s+/g, ' ')
       return this.#refuse(`record ${number} is not JSON (${problem})`)
     }

@@ -6,7 +6,10 @@ export interface Write {
   readonly operation: Extract<Operation, { readonly kind: 'put' }>
   /** The other concurrent values of the key, for a keyspace with siblings. */
   readonly siblings?: readonly Uint8Array[] | undefined
-  /** Number of records that it covers: itself, and earlier ones with the same key that it replaced. */
+  /**
+   * The number of imported records that this write accounts for: its own, and earlier ones with the same key that it
+   * replaced in the queue.
+   */
   readonly records: number
 }
 
@@ -22,7 +25,7 @@ export interface WriteQueueLimits {
 export class WriteQueue {
   readonly #limits: WriteQueueLimits
   readonly #ready = new Writes()
-  /** Writes whose key is in a batch that is in flight. */
+  /** Writes that cannot be sent yet, because an earlier write of the same key is in flight. */
   readonly #waiting = new Writes()
   readonly #inFlight = new Set<string>()
 
@@ -35,7 +38,7 @@ export class WriteQueue {
     writes.set({ key, operation, siblings, records: 1 + (writes.take(key)?.records ?? 0) })
   }
 
-  /** Whether there is enough for a full batch. */
+  /** Whether enough writes are ready to fill a batch. */
   get isFull(): boolean {
     return (
       this.#ready.count >= this.#limits.batchRecordsMax || this.#ready.sizeBytes >= this.#limits.batchBytesMax

@@ -14,7 +14,10 @@ type Indexes = Awaited<ReturnType<typeof storedIndexes>>
 const named = (indexes: Indexes): string =>
   `${indexes.length === 1 ? 'index' : 'indexes'} ${indexes.map(({ name }) => name).join(', ')}`
 
-/** Warnings for a command that writes to a keyspace with indexes. Only a program that declares an index can evaluate it. */
+/**
+ * Returns the warnings for a CLI command that writes to a keyspace with secondary indexes. The CLI cannot maintain an
+ * index, because only the program that declares the index can compute its entries.
+ */
 export async function indexWarnings(
   store: KeyValueStore,
   keyspace: string,

@@ -129,7 +129,7 @@ async function list(
   const from = encodeBound(keyspace, prefix)
   const range = { from, to: prefixEnd(from) }
   let count = 0
-  /** A note about the first value that is not JSON. */
+  /** A notice for the user about the first listed value that is not JSON, if there is one. */
   let remark: string | undefined
   await withStore(context, options, 'list', async (store) => {
     let page: StoredRow[] = []
@@ -156,7 +156,7 @@ async function list(
   if (count > limit) say(context, context.styles.stderr('quiet', `there are more: --limit ${limit * 10}`))
 }
 
-/** Prints rows. Returns a note if a value is not JSON. */
+/** Prints key-value rows. Returns a notice for the user if one of the values is not JSON. */
 export async function writeRows(
   context: CommandContext,
   rows: readonly StoredRow[],

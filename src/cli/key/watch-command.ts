@@ -74,14 +74,17 @@ async function printChanges(
       if (++count >= limit) break
     }
   } finally {
-    // The cursor exists even if nothing changed, so the next run can resume without a gap.
+    // Print the watch's cursor even if nothing changed, so that the next run can resume from it without a gap.
     const { cursor } = changes
     if (!json && cursor !== undefined)
       say(context, context.styles.stderr('quiet', `to resume: --from ${cursor}`))
   }
 }
 
-/** A watch retries indefinitely. The CLI reports an error if it is not established within the timeout. */
+/**
+ * Waits until a node has accepted the watch, and throws `timeout` after `timeoutMs`. The watch itself would retry
+ * indefinitely.
+ */
 async function begun(watch: Watch, timeoutMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<never>((_, reject) => {

@@ -6,7 +6,7 @@ import { printable } from '../output/style.ts'
 interface Change {
   readonly name: string
   readonly key: string
-  /** An amount for a counter if it is an integer, otherwise an element of a set. */
+  /** The command's argument: an amount for a counter if it is an integer, otherwise an element of a set. */
   readonly given: string
 }
 

@@ -29,7 +29,7 @@ import type { Expiries } from './keyspace-expiries.ts'
 
 const CONCURRENT_WRITES = 64
 const NAMED_MAX = 5
-/** A copied key expires later than its original, by less than this. */
+/** Upper bound on how much later a copied key with a TTL expires than the key that it was copied from. */
 const EXPIRY_LAG_MS_MAX = 60_000
 const NO_DEADLINES: ReadonlyMap<string, number> = new Map()
 
@@ -43,7 +43,7 @@ class Digest {
   keys = 0
   readonly #hash = createHash('sha256')
 
-  /** A key with a TTL may expire at any time, so it is counted, but is not part of the checksum. */
+  /** Adds a key to the digest. A key with a TTL may expire at any time, so it is counted but not checksummed. */
   add({ key, parts }: Entry, ttlMs: number | undefined): void {
     this.keys++
     if (ttlMs !== undefined) return
@@ -140,7 +140,7 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
   })
 }
 
-/** Describes the keys that would have been removed automatically, and are permanent in the target. */
+/** Returns warnings about source keys that have a TTL or a lease, but whose copies in the target will never expire. */
 function lostExpiries(
   found: Expiries | undefined,
   { from, to, holdsTtls }: { readonly from: string; readonly to: string; readonly holdsTtls: boolean },
@@ -163,7 +163,10 @@ function lostExpiries(
 const counted = (keys: number): string => `${formatCount(keys)} ${keys === 1 ? 'key' : 'keys'}`
 const named = ({ key }: Entry): string => JSON.stringify(printable(text(key)))
 
-/** Joins both keyspaces by key. The source's entries are as they are stored, and the target's are converted. */
+/**
+ * Merge-joins the source and target keyspaces by key, yielding pairs of entries. A source entry is as stored; a target
+ * entry is in the target's representation (see `convert`).
+ */
 async function* pairs(
   source: Side,
   target: Side,
@@ -184,15 +187,17 @@ function convertedOrKept(entry: Entry, target: Side): Entry {
 }
 
 /**
- * Checks, before anything is written, that the target can hold every key, and holds nothing but part of this copy. That
- * is what an interrupted run leaves, so resuming needs no stored position.
+ * Checks, before anything is written, that the target keyspace can hold every source key, and contains only data from
+ * an earlier run of this same copy. An interrupted run leaves exactly that, so it can be resumed without a stored
+ * position.
  */
 async function survey(source: Side, target: Side): Promise<Digest> {
   const digest = new Digest()
   const misfits: string[] = []
   let misfitCount = 0
   for await (const [own, other] of pairs(source, target)) {
-    // An interrupted run copied this key, and its original has expired first.
+    // Ignore a key that exists only in the target and is about to expire: an interrupted run copied it, and the source
+    // key has expired since.
     if (own === undefined && (ttlMsOf(target, other!) ?? Number.POSITIVE_INFINITY) < EXPIRY_LAG_MS_MAX)
       continue
     const entry = own && convert(own, target)
@@ -231,11 +236,13 @@ async function transfer(
   try {
     for await (const [own, other] of pairs(source, target)) {
       const entry = own && convert(own, target)
-      // One of the keyspaces has changed since the survey. Skip the key; the verification reports the change.
+      // The source or target keyspace has changed since `survey` checked them. Skip the key; the final verification of
+      // the copy reports the difference.
       if (entry === undefined || typeof entry === 'string') continue
       const expires = ttlMsOf(source, entry) !== undefined
       if (expires) expiring++
-      // The TTL may have been renewed since an earlier run, so such a key is always written.
+      // Always write a key that has a TTL, even if the target has it: the TTL may have been renewed since an earlier
+      // run copied the key.
       const hasTtl = expires || ttlMsOf(target, entry) !== undefined
       if (hasTtl || other === undefined || missingParts(entry, other).length > 0) batch.push(entry)
       if (batch.length === CONCURRENT_WRITES) await flush()

@@ -15,7 +15,10 @@ export function describeSettings(settings: AnyKeyspaceSettings): string {
   return `split ${split}, made with ${parts === 1 ? '1 partition' : `${parts} partitions`}${until === undefined ? '' : `, by until ${until}`}`
 }
 
-/** The guarantee that holds now, in one line. */
+/**
+ * Describes in one line what the keyspace currently guarantees. `weakened` is set if it has fewer replicas than its
+ * settings request.
+ */
 export function describeGuarantee(settings: AnyKeyspaceSettings, weakened?: WeakenedKeyspace): string {
   if (weakened !== undefined && settings.copy !== 'consensus') {
     const { replicas } = weakened

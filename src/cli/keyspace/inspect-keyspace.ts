@@ -17,7 +17,10 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { withMembers } from '../with-members.ts'
 
-/** Anti-entropy over a large keyspace is slow, and the user can always press Ctrl-C. */
+/**
+ * The timeout of `dure keyspace repair`. It is long, because anti-entropy over a large keyspace is slow, and the user
+ * can always press Ctrl-C.
+ */
 const REPAIR_MS_MAX = 10 * 60_000
 const SHOWN_MAX = 20
 

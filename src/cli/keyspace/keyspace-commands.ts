@@ -191,7 +191,7 @@ async function create(
   const settings = settingsFrom(given)
   const { timeoutMs } = options
   const weakened = await withStore(context, options, 'keyspace create', (store) =>
-    // The command prints the warning itself.
+    // The monitor has no listener, because this command itself prints the warning about too few replicas.
     createKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
       timeoutMs,
     }),

@@ -10,7 +10,10 @@ import type {
 import { limits } from '../../ports/key-value/limits.ts'
 
 const PAGE_KEYS = 100
-/** Siblings are stored as base64, with their version vectors, in one value. */
+/**
+ * The size limit for a key's values in a keyspace that keeps siblings (concurrent values). It is below the normal
+ * limit, because siblings are stored together in one value, in base64 and with their version vectors.
+ */
 const SIBLING_BYTES_MAX = limits.valueBytesMax * 0.7
 
 /** The kind of value that each key of a keyspace holds. */
@@ -30,7 +33,10 @@ export interface Side {
   readonly deadlinesMs: ReadonlyMap<string, number>
 }
 
-/** A key, without its keyspace, and its sorted parts: its value, its siblings, or the elements of its set as JSON. */
+/**
+ * One key of a keyspace, without the keyspace prefix, and its content as a sorted list of `parts`: a single value, the
+ * siblings (concurrent values), or the elements of a set as JSON.
+ */
 export interface Entry {
   readonly key: Uint8Array
   readonly parts: readonly Uint8Array[]
@@ -43,7 +49,7 @@ export async function* entriesOf({ store, name, shape, call }: Side): AsyncGener
     const rows: StoredRow[] = []
     for await (const row of store.range({ from, to }, { ...call, limit: PAGE_KEYS })) rows.push(row)
     const read = async ({ key, value }: StoredRow): Promise<Entry> => {
-      // A range lists only the first sibling.
+      // A range read returns only the first of a key's siblings (concurrent values), so `get` fetches them all.
       const found = shape === 'siblings' ? await store.get(key, call) : undefined
       const values = (found?.exists && found.siblings) || [value]
       return { key: key.subarray(prefix.length), parts: values.toSorted(compareBytes) }
@@ -81,12 +87,12 @@ function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(text(bytes))
   } catch {
-    // The caller reports that the value does not fit.
+    // The value is not JSON. The caller reports that the target keyspace cannot hold it.
     return undefined
   }
 }
 
-/** The parts of `entry` that `other` lacks. */
+/** Returns the values or set elements of `entry` that `other` lacks. */
 export function missingParts(entry: Entry, other: Entry | undefined): readonly Uint8Array[] {
   if (other === undefined) return entry.parts
   if (
@@ -117,7 +123,7 @@ export async function writeEntry(
   const key = concatBytes([keyspacePrefix(name), entry.key])
   if (shape === 'counter' || shape === 'set') {
     const changes = entry.parts.map((part): ValueChange => ['add', JSON.parse(text(part))])
-    // An empty set exists only after an element was added and removed.
+    // Only a change creates a key, so an empty set is created by adding an element and removing it.
     await store.update!(
       key,
       changes.length > 0
@@ -130,7 +136,7 @@ export async function writeEntry(
     )
     return
   }
-  // Writes that replace the same state become siblings of each other.
+  // Puts that all replace the same earlier read count as concurrent, so the store keeps their values as siblings.
   const replaces = entry.parts.length > 1 ? { replaces: await store.get(key, call) } : {}
   for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces, ttlMs })
 }

@@ -64,7 +64,9 @@ async function expiriesIn(snapshot: Snapshot, keyspaces: readonly string[]): Pro
   }))
   // The remaining TTLs are counted from now, which is later than the snapshot, so no copied key expires early.
   const nowMs = performance.now()
-  /** The log time of each Raft group, which is stored in the group's first row. */
+  /**
+   * The clock of each Raft group at the snapshot, against which its keys expire. It is stored in the group's first row.
+   */
   const logTimesMs = new Map<number, number>()
   for await (const rows of snapshot.chunks()) {
     for (const { group, row } of rows.map(rowOfGroup)) {

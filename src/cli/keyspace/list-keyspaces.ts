@@ -72,7 +72,10 @@ export async function listKeyspaces(context: CommandContext, options: GlobalOpti
   for (const { weakened } of created) if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
 
-/** Warns if the result is incomplete. */
+/**
+ * Returns the names of the keyspaces that contain keys. Prints a warning if the list is truncated, or if the user may
+ * not read all keyspaces.
+ */
 async function namesWithKeys(
   context: CommandContext,
   store: KeyValueStore,

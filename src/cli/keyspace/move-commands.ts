@@ -140,7 +140,8 @@ const AUTOMATIC = 'automatic rebalancing is on; dure keyspace distribution shows
 
 async function drain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
   const { layout, handover } = await withMovingCluster(context, options, 'member drain', async (cluster) => {
-    // Either step can refuse, and must do so before the other one has changed anything.
+    // Draining has two steps, `members.drain` and `setDrained`, and either can be refused. Check the precondition of
+    // the second step first, so that a refusal comes before anything has changed.
     checkDrainable(node, cluster.voters, (await readLayout(cluster.store, cluster.call)).drained)
     const step = () => cluster.members.drain(node, { timeoutMs: options.timeoutMs })
     let handover = await step()

@@ -14,7 +14,10 @@ import { withMembers } from '../with-members.ts'
 
 const POLL_MS = 200
 const REPORT_INTERVAL_MS = 10_000
-/** How long to wait for a partition without a leader, which cannot move. It is far longer than an election. */
+/**
+ * How long to wait for a leaderless partition to elect a leader, without which it cannot move. It is far longer than a
+ * normal election.
+ */
 const LEADERLESS_MS_MAX = 30_000
 
 /** A connection to a cluster, for commands that move partitions. */

@@ -15,7 +15,7 @@ interface ChangeOptions extends PairOptions {
   readonly force?: true
 }
 
-/** One cluster, and its stored record of the link. */
+/** One of the two clusters of a replication link, with that cluster's stored record of the link. */
 interface Side extends StoredLink {
   readonly cluster: NamedCluster
   readonly store: KeyValueStore
@@ -139,8 +139,8 @@ async function connectSides(
 }
 
 /**
- * Refuses to link a restored copy while `peer` is still linked with the original cluster and that cluster is running.
- * In that case the restore is only a rehearsal, not a disaster recovery.
+ * Refuses to link a cluster that was restored from a backup while `peer` is still linked with the original cluster and
+ * the original is running. In that case the restore is only a rehearsal, not a disaster recovery.
  */
 async function requireOriginalGone(
   context: CommandContext,
@@ -148,7 +148,7 @@ async function requireOriginalGone(
   [copy, peer]: readonly [Side, Side],
   options: ChangeOptions,
 ): Promise<void> {
-  // Two restored copies may be linked with each other.
+  // No check is needed unless only `copy` was restored from a backup: two restored clusters may be linked.
   if (copy.link?.restoredVersion === undefined || peer.link === undefined || isRestored(peer)) return
   const { name } = copy.cluster
   const { addresses } = peer.link.paused ?? peer.link

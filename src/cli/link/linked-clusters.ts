@@ -7,14 +7,14 @@ import { addressList } from '../parse/arguments.ts'
 
 export interface NamedCluster {
   readonly name: string
-  /** Undefined for a local cluster that `dure up` started in `data/NAME`. */
+  /** The addresses of the cluster's nodes. Undefined for a local cluster that `dure up` started in `data/NAME`. */
   readonly addresses: readonly string[] | undefined
 }
 
 export type Pair = readonly [NamedCluster, NamedCluster]
 
 export interface PairOptions extends GlobalOptions {
-  /** Each entry is `NAME=PATH`. */
+  /** The values of `--certificates-of`, each `NAME=PATH`: a cluster's name and the path of its TLS certificates. */
   readonly certificatesOf?: readonly string[]
 }
 

@@ -68,7 +68,7 @@ export class ChildLauncher implements NodeLauncher {
     closeSync(log)
     this.#running.add(child)
     if (stderr !== undefined) this.#show(node, child, logPath, stderr)
-    // A write to a dead node fails, but its `close` event already reports that.
+    // Ignore errors from writing to a dead node's stdin: the child's `close` event already reports its exit.
     child.stdin!.on('error', () => {})
     const lines = new Lines(hears)
     child.stdout!.on('data', (bytes: Buffer) => lines.take(bytes))
@@ -175,7 +175,7 @@ class ChildNode implements LaunchedNode {
     const timer = setTimeout(() => signalGroup(this.#child, 'SIGKILL'), STOP_MS_MAX)
     await this.#ended
     clearTimeout(timer)
-    // Also kill any children that it left behind.
+    // Also kill any processes that the node started and left running.
     signalGroup(this.#child, 'SIGKILL')
   }
 

@@ -12,7 +12,10 @@ function statisticsOf({ result }: MaelstromRun): Readonly<Record<string, unknown
   return (result as { readonly statistics?: Readonly<Record<string, unknown>> }).statistics
 }
 
-/** The time from when an element was acknowledged or first read until every read included it. */
+/**
+ * Quantiles of the time from when a set element or broadcast message was acknowledged or first read until every read
+ * included it.
+ */
 export function spreadLatency(run: MaelstromRun): Quantiles | undefined {
   return statisticsOf(run)?.stableLatencyMs as Quantiles | undefined
 }

@@ -15,10 +15,10 @@ export interface DureNodeStreams {
   readonly directory: string | undefined
 }
 
-/** Messages to peers are dropped beyond this backlog, as on a congested network. */
+/** Maximum bytes queued for output. Beyond it, messages to peers are dropped, as on a congested network. */
 const QUEUE_BYTES_MAX = 32 << 20
 
-/** Serves until standard input is closed. */
+/** Runs a Dure node that speaks the Maelstrom protocol on stdin and stdout, until stdin is closed. */
 export async function runDureNode({ stdin, stdout, directory }: DureNodeStreams): Promise<void> {
   const own = directory ?? mkdtempSync(join(tmpdir(), 'dure-maelstrom-'))
   mkdirSync(own, { recursive: true })

@@ -58,7 +58,10 @@ export interface TestCommandOptions {
 
 const SEED_MAX = 999_999_999
 const NEMESIS_INTERVAL_SECONDS = 10
-/** A fault must both start and end well within the test. */
+/**
+ * The default interval between faults is at most the test's duration divided by this number, so that a fault both
+ * starts and ends well within the test.
+ */
 const INTERVALS_PER_TEST = 4
 const TIMEOUT_MS_MIN = 1_000
 const LATENCIES_PER_TIMEOUT = 10
@@ -134,7 +137,7 @@ async function record(
   })
   const end = (): void => launcher.close()
   shell.killed.addEventListener('abort', end, { once: true })
-  // Only its clock and timers are used. It does not listen.
+  // The test uses only this runtime's clock and timers, so the runtime does not listen on any port.
   const runtime = await createNodeRuntime({
     directory: directory.path,
     network: { framing: tcpFraming, clusterId: 'maelstrom', nodeId: 0 },
@@ -214,7 +217,9 @@ function workloadOf({ workload }: TestCommandOptions): MaelstromWorkload {
   throw new DureError('invalid', `unknown workload ${workload}: use ${known}`)
 }
 
-/** Some workloads end by reading every node, which needs one client per node. */
+/**
+ * Checks that the test has enough clients: some workloads end by reading every node, which needs one client per node.
+ */
 function requireReaders(
   workload: MaelstromWorkload,
   workers: number,

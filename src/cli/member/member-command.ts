@@ -28,7 +28,9 @@ interface ForceOptions {
   readonly force?: boolean
 }
 
-/** A node id on any cluster. A local cluster has a lower limit, because ids determine its ports. */
+/**
+ * Parses a node id that is valid on any cluster. A local cluster has a lower limit, because ids determine its ports.
+ */
 const memberNumber = wholeNumber(1, 65_535)
 
 export function addMemberCommand(program: Command, context: CommandContext): void {
@@ -81,7 +83,7 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
     )
 }
 
-/** Without --timeout-ms, a removal waits for its handover however long that takes. */
+/** Whether `--timeout-ms` was omitted. If so, a removal waits without a deadline for the node to hand over its data. */
 const isPatient = (command: Command): boolean =>
   command.getOptionValueSourceWithGlobals('timeoutMs') === 'default'
 
@@ -124,7 +126,7 @@ async function add(
   const { directory, layout, nodes } = localCluster(options, 'member add')
   requireLocalNumber(node)
   const { peer, http } = addressOf(layout, node)
-  // If the command is being repeated, the node may already hold its ports.
+  // Skip the port check for a known node: if the command is being repeated, the node may already be listening.
   if (!nodes.some((known) => known.node === node)) await requireFreePorts([{ node, peer, http }])
   const status = await withMembers(context, options, 'member add', async (members) => {
     await members.add({ node, peerAddress: peer, httpAddress: http }, { timeoutMs: options.timeoutMs })

@@ -8,7 +8,10 @@ const NOTICE_EVERY_MS = 10_000
 export const sayWarning = (context: CommandContext, text: string): void =>
   say(context, `${context.styles.stderr('warn', 'warning')}  ${printable(text)}`)
 
-/** Returns a function to call while a handover is in progress. It prints a line every ten seconds. */
+/**
+ * Returns a function to call repeatedly while `node` hands over its data to other nodes. The function prints a progress
+ * line at most every ten seconds.
+ */
 export function waitingNotice(context: CommandContext, node: number): () => void {
   let saidMs = performance.now()
   return () => {
@@ -19,7 +22,7 @@ export function waitingNotice(context: CommandContext, node: number): () => void
   }
 }
 
-/** Repeats a removal that timed out during its handover. */
+/** Retries a member removal for as long as it times out because the node is still handing over its data. */
 export async function whileHandingOver(
   context: CommandContext,
   node: number,

@@ -66,7 +66,10 @@ interface HalfDone {
   readonly left: string
 }
 
-/** Wraps the error of one step, whose "Nothing was changed" would be wrong for the replacement as a whole. */
+/**
+ * Wraps the error of one step of a member replacement, adding what was done and what is left. The step's own "Nothing
+ * was changed" would be wrong for the replacement as a whole.
+ */
 function halfDone({ dead, node }: Replacement, error: unknown, { done, open, left }: HalfDone): unknown {
   if (!(error instanceof DureError)) return error
   const { code, outcome, retryable, retryAfterMs } = error

@@ -2,7 +2,7 @@ import type { CommandContext } from '../command-context.ts'
 import { printable } from './style.ts'
 import type { ShownValue } from './value.ts'
 
-/** A note that a value is not JSON, which is what applications expect by default. */
+/** Returns a notice for the user that a key's value is not JSON, the format that applications expect by default. */
 export function otherThanJson({ styles }: CommandContext, key: string, { encoding }: ShownValue): string {
   const found = encoding === 'text' ? 'text' : 'bytes'
   const advice = 'programs that read JSON need a codec or `onUnreadable` for it'

@@ -23,7 +23,7 @@ export class Progress {
   update(line: () => string): void {
     const nowMs = this.#nowMs()
     if (nowMs - this.#shownAtMs < (this.#stream.isTTY ? REDRAW_INTERVAL_MS : LINE_INTERVAL_MS)) return
-    // In a log, skip the first update, which would only say that nothing has happened yet.
+    // If the output is not a terminal, skip the first update, which would only say that nothing has happened yet.
     if (!this.#stream.isTTY && this.#shownAtMs === Number.NEGATIVE_INFINITY) {
       this.#shownAtMs = nowMs
       return

@@ -35,7 +35,7 @@ export function jsonLine(fields: Readonly<Record<string, unknown>>, value: Uint8
   return `${known},"value":${encoding === 'json' ? onOneLine(text) : JSON.stringify(text)}}\n`
 }
 
-/** In valid JSON, a line break can occur only between tokens. */
+/** Puts JSON text on one line. Removing whitespace is enough, because a line break can occur only between tokens. */
 const onOneLine = (json: string) => (/[\r\n]/.test(json) ? compactJson(json) : json)
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })

@@ -6,7 +6,10 @@ import { describeSettings } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
 import { type KeyspaceStatistics, summarizeSamples } from './render-pacelc.ts'
 
-/** Wait after partitioning, so that the results describe a lasting partition that the nodes have detected. */
+/**
+ * How long to wait after partitioning the network before measuring, so that the results describe a lasting partition
+ * that the nodes have detected.
+ */
 const NOTICED_MS = 3_000
 
 export interface PacelcPlan {

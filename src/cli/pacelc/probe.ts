@@ -7,7 +7,10 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, ReadLevel } from '../../ports/key-value/key-value-store.ts'
 import { OwnWrites } from '../../ports/key-value/read-session.ts'
 
-/** `read` specifies no consistency level, so it gets the keyspace's default. */
+/**
+ * The kind of call to measure: a write, a read at the keyspace's default consistency (`read`), or a read at a given
+ * consistency level.
+ */
 export type ProbeCall = 'write' | 'read' | ReadLevel
 
 /** A client that is pinned to one node. */
@@ -34,7 +37,10 @@ interface ProbedKey {
   acknowledged: number
 }
 
-/** Makes calls on a test keyspace (the twin), which has the settings of the user's keyspace but none of its keys. */
+/**
+ * Makes the calls that `dure pacelc` measures. It uses a test keyspace (`twin`), which has the settings of the user's
+ * keyspace but none of its keys.
+ */
 export class Probe {
   readonly twin: string
   readonly #merges: boolean
@@ -66,7 +72,8 @@ export class Probe {
     const samples: Promise<Sample>[] = []
     for (const [round, keys] of this.#rounds.entries()) {
       for (const [i, client] of this.#clients.entries()) {
-        // A session reads its own keys. Other reads rotate through the keys of all clients.
+        // For writes and read-your-writes reads, each client uses its own key. Other reads rotate through the keys of
+        // all clients.
         const writer = call === 'write' || call === 'read-your-writes' ? i : (i + round) % keys.length
         samples.push(this.#sample(client, call, keys[writer]!))
         await sleep(DISTANCE_MS, undefined, { signal: this.#signal })

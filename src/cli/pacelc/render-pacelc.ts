@@ -3,13 +3,15 @@ import type { Style } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import type { ProbeCall, Sample } from './probe.ts'
 
-/** Statistics of one kind of call, made through the nodes of one side. */
+/**
+ * Statistics of one kind of call, made through the nodes on one side of a network partition, or on the healthy network.
+ */
 export interface SideStatistics {
   readonly nodes: readonly number[]
   readonly calls: number
   readonly answered: number
   readonly old: number
-  /** Null if no call succeeded. */
+  /** The median latency. Null if no call succeeded. */
   readonly medianMs: number | null
   readonly p99Ms: number | null
 }
@@ -20,7 +22,10 @@ export interface KeyspaceStatistics {
   readonly twin: string
   readonly kept: string
   readonly refused: readonly ProbeCall[]
-  /** The first entry of `sides` is the healthy network. */
+  /**
+   * The statistics for each kind of call. The first entry of `sides` is for the healthy network, and the others are for
+   * the sides of the network partition.
+   */
   readonly calls: readonly { readonly call: ProbeCall; readonly sides: SideStatistics[] }[]
 }
 

@@ -8,7 +8,10 @@ type Test = (field: unknown, given: Literal) => boolean
 const WORDS = /"(?:[^"\\]|\\.)*"|'[^']*'|[<>!=]+|[^\s<>!=()"']+|\S/g
 const WORDS_MAX = 1_000
 
-/** Values of different types have no order. */
+/**
+ * Builds the test for an ordering operator such as `<`. It is false unless both operands are strings or both are
+ * numbers.
+ */
 const ordered =
   (holds: (field: string | number, given: string | number) => boolean): Test =>
   (field, given) =>

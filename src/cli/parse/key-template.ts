@@ -60,10 +60,11 @@ function fieldText(record: Readonly<Record<string, unknown>>, json: string, fiel
 
 /** The original text of a numeric field of a JSON object. */
 function numberText(json: string, field: string): string {
-  // Fast path: if there are no escapes and the name occurs once, it is the field, and no second parse is needed.
+  // Fast path: if the JSON has no escapes and the field's name occurs once, the number follows that occurrence, and the
+  // JSON need not be parsed again.
   const [, behind, ...others] = json.split(JSON.stringify(field))
   if (behind !== undefined && others.length === 0 && !json.includes('\\')) return /[^\s:,}]+/.exec(behind)![0]
-  // Objects inside the record may have a field of the same name.
+  // Record the number's text per containing object, because nested objects may have a field of the same name.
   const texts = new Map<unknown, string>()
   const record = JSON.parse(json, function (this: unknown, name, value, context?: { source?: string }) {
     if (name === field && context?.source !== undefined) texts.set(this, context.source)

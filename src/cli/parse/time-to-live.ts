@@ -11,7 +11,7 @@ export function duration(text: string): number {
   return Number(digits) * UNIT_MS[unit as keyof typeof UNIT_MS]
 }
 
-/** A duration within the bounds of a time to live. */
+/** Commander parser for a duration that must be within the limits of a TTL. */
 export function timeToLive(text: string): number {
   const ms = duration(text)
   if (ms >= limits.ttlMsMin && ms <= limits.ttlMsMax) return ms

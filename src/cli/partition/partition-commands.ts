@@ -22,7 +22,10 @@ export function addPartitionCommands(program: Command, context: CommandContext):
     .action((_own, command) => heal(context, command.optsWithGlobals()))
 }
 
-/** Long enough for one or two elections after the network changes. */
+/**
+ * How long to wait for the expected leader after the network is partitioned or healed. It allows for one or two
+ * elections.
+ */
 const SETTLE_TIMEOUT_MS = 3_000
 const POLL_INTERVAL_MS = 50
 
@@ -104,7 +107,7 @@ export async function cutNetwork(
   return { majority, settled }
 }
 
-/** Removes all partitions. Returns once all nodes agree on a leader, or after a timeout. */
+/** Heals all network partitions. Returns once all nodes agree on a leader, or after a timeout. */
 export async function healNetwork(context: CommandContext, cluster: LocalCluster, options: GlobalOptions) {
   const unheard = 'heal again once it is running, because it may still block traffic'
   await onEveryNode(context, cluster, options, unheard, (http) => http.clearFaults())
@@ -116,8 +119,8 @@ export async function healNetwork(context: CommandContext, cluster: LocalCluster
 }
 
 /**
- * Sends a request to every node. A dead or paused node is reported and skipped, because a partition holds as long as
- * either side enforces it.
+ * Sends a request to every node. A dead or paused node is reported and skipped, because a network partition takes
+ * effect as long as the nodes on either side block the traffic.
  */
 async function onEveryNode(
   context: CommandContext,

@@ -94,7 +94,7 @@ export class DataDirectory {
     if (entries.length === 0) {
       writeFileSync(this.logPath, '', { flag: 'a', mode: 0o600 })
       writeFileSync(join(path, '.gitignore'), '*\n')
-      // The user `nobody` must be able to enter it, whatever the umask is.
+      // Under root, PostgreSQL runs as `nobody`, who must be able to enter this directory whatever the umask is.
       if (isRoot) chmodSync(path, 0o755)
     } else if (!entries.includes(LOG_FILE) && !entries.includes(PGDATA)) {
       throw new DureError(

@@ -120,7 +120,8 @@ function launch(
     cwd: parse(directory.path).root,
     // On macOS, the server refuses to start without a valid locale.
     env: { ...process.env, LC_ALL: 'C' },
-    // Ctrl-C must not reach the server before the program that uses it has shut down.
+    // Use a separate process group, so that Ctrl-C does not stop the server before the program that uses it has shut
+    // down.
     detached: true,
   })
   for (const descriptor of [log, ...inherited]) closeSync(descriptor)

@@ -12,7 +12,7 @@ import { chooseInstallation } from './choose-installation.ts'
 import { DataDirectory } from './data-directory.ts'
 import { type DevelopmentServer, startServer } from './development-server.ts'
 
-/** Not 5432, which an installed PostgreSQL usually occupies. */
+/** The default port. It is not 5432, which an installed PostgreSQL usually occupies. */
 const PORT = 15_432
 
 interface PostgresOptions extends GlobalOptions {

@@ -31,7 +31,7 @@ export const formatValue = (value: unknown, charactersMax: number): string =>
 const iso = (atMs: number | undefined): string | undefined =>
   atMs === undefined ? undefined : new Date(atMs).toISOString()
 
-/** Like other JSON output of the CLI, it has times in ISO 8601. */
+/** Converts a job for `--json` output, with times in ISO 8601 like the CLI's other JSON output. */
 export const jobToJson = ({ addedAtMs, dueAtMs, endedAtMs, failures, ...rest }: JobState): object => ({
   ...rest,
   failures: failures.map(({ failedAtMs, ...failure }) => ({ ...failure, failedAt: iso(failedAtMs) })),

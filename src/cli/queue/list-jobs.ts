@@ -6,7 +6,10 @@ import { printable } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { formatRelative, formatValue, jobToJson, oneLine, tones } from './format-job.ts'
 
-/** The default limit of the table. JSON is streamed, and has no default limit. */
+/**
+ * The default number of jobs that `dure job list` shows in its table. JSON output is streamed, and has no default
+ * limit.
+ */
 export const TABLE_ROWS = 50
 const KEY_CHARACTERS_MAX = 24
 const DETAIL_CHARACTERS_MAX = 48
@@ -69,7 +72,7 @@ function timeOf({ state, addedAtMs, dueAtMs, endedAtMs }: JobState): string {
   return addedAtMs === undefined ? '' : `added ${formatRelative(Math.min(addedAtMs, Date.now()))}`
 }
 
-/** The field that says most about a job in its state. */
+/** Returns the table cell with the job's most informative field (data, progress, result or error), given its state. */
 function detailOf({ state, data, progress, result, error }: JobState): Cell {
   const labelled = (label: string, value: unknown): Cell => ({
     text:

@@ -8,7 +8,7 @@ import { printable, type Style } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { formatRelative, formatValue, jobToJson, noSuchJob, oneLine, tones } from './format-job.ts'
 
-/** Longer values are truncated, except with `--json`. */
+/** Maximum characters shown of one of the job's values. Longer values are truncated, except with `--json`. */
 const VALUE_CHARACTERS_MAX = 1_000
 const LINE_CHARACTERS_MAX = 80
 const LABEL_WIDTH = 10
@@ -19,7 +19,7 @@ const FAILURE_COLUMNS: readonly Column[] = [
   { title: 'ERROR', align: 'left' },
 ]
 
-/** `dure job show`. With `--watch`, the exit code says whether the job was done. */
+/** Implements `dure job show`. With `--watch`, the exit code says whether the job completed successfully. */
 export async function showJob(
   context: CommandContext,
   queue: string,

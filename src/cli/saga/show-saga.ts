@@ -11,7 +11,7 @@ import { describeStatus, formatAgo, formatIn, formatIso, shortened, tones } from
 import { sagaToJson } from './list-sagas.ts'
 import type { SagaName } from './saga-name.ts'
 
-/** `dure saga show`: a saga step by step. */
+/** Implements `dure saga show`, which prints the state of each step of one saga run. */
 export async function showSaga(
   context: CommandContext,
   { saga, id }: SagaName,

@@ -4,13 +4,16 @@ import type { StoryRequest } from '../../proof/simulation/agreement/stories/cata
 import { runOnThreads } from '../../proof/threads/run-on-threads.ts'
 import type { Story } from '../../protocols/story/story.ts'
 
-/** A story takes about 100 ms. The rest is margin for a busy machine. */
+/**
+ * The timeout for simulating one story (a short, narrated protocol run). That takes about 100 ms; the rest is margin
+ * for a busy machine.
+ */
 const TIMEOUT_MS = 30_000
 
 /** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./story-worker${extname(import.meta.url)}`, import.meta.url)
 
-/** Simulates one story on a worker thread, so that the dashboard stays responsive. */
+/** Simulates one story (a short, narrated protocol run) on a worker thread, so that the dashboard stays responsive. */
 export async function playOnThread(request: StoryRequest): Promise<Story> {
   const waiting = [request]
   let story: Story | undefined

@@ -9,7 +9,7 @@ export interface SeedJob {
   readonly options: ScenarioOptions
 }
 
-// Pool thread: receives a seed and posts its report.
+// Worker thread entry point: simulates each seed that it receives, and posts the seed's report.
 parentPort?.on('message', (job: SeedJob) => {
   void run(job).then((report) => parentPort?.postMessage(report))
 })

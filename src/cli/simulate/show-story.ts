@@ -3,7 +3,10 @@ import { drawStory } from '../../proof/simulation/agreement/stories/draw-story.t
 import { type CommandContext, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 
-/** `dure simulate --protocol … --show leader-dies`: one short run, a sentence for each step. */
+/**
+ * Implements `dure simulate --protocol … --show leader-dies`: simulates one short scenario, and prints a sentence for
+ * each step.
+ */
 export async function showStory(
   context: CommandContext,
   { json, ...request }: StoryRequest & { readonly json: boolean },

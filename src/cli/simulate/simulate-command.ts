@@ -35,7 +35,7 @@ interface SimulateOptions extends GlobalOptions {
   readonly show?: true | StoryFault
 }
 
-/** Tests replace `run` to avoid minutes of simulation. */
+/** Registers `dure simulate`. Tests pass their own `run` to avoid minutes of simulation. */
 export function addSimulateCommand(program: Command, context: CommandContext, run = runSeeds): void {
   withExamples(program.command('simulate'), [
     ['dure simulate --seeds 1000 --nodes 5', '1,000 clusters, each with random faults'],
@@ -243,8 +243,9 @@ function faultList(text: string): FaultKind[] {
 }
 
 /**
- * Rare code paths that this many default seeds should have reached, but did not. They measure coverage rather than
- * correctness, so they do not affect the exit code. `standing-check.test.ts` fails on them instead.
+ * Returns the rare code paths that the simulation should have reached with this many seeds and default options, but did
+ * not. They measure coverage rather than correctness, so they do not affect the exit code. `standing-check.test.ts`
+ * fails on them instead.
  */
 function missedPaths(tally: Tally, options: SimulateOptions): readonly string[] {
   const { nodes, seconds, workload } = options

@@ -23,7 +23,7 @@ export interface ProtocolRequest extends Omit<AgreementOptions, 'nodes'> {
   readonly seeds: number
   /** Undefined means the protocol's usual number of nodes. */
   readonly nodes: number | undefined
-  /** Whether to draw the most instructive seed. */
+  /** Whether to also print a diagram of the run of the most instructive seed. */
   readonly isShown: boolean
   readonly json: boolean
 }
@@ -113,7 +113,7 @@ export async function simulateProtocol(context: CommandContext, request: Protoco
   }
 }
 
-/** The last sentence is the conclusion. */
+/** Renders the sentences of a simulation's verdict, and highlights the last one, which is the conclusion. */
 function renderVerdict({ styles }: CommandContext, verdict: readonly string[], isWrong: boolean): string {
   const conclusion = styles.stdout(isWrong ? 'bad' : 'good', verdict.at(-1)!)
   return [...verdict.slice(0, -1), conclusion].map((line) => `${line}\n`).join('')

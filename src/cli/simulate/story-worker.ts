@@ -1,7 +1,8 @@
 import { parentPort } from 'node:worker_threads'
 import { playStory, type StoryRequest } from '../../proof/simulation/agreement/stories/catalogue.ts'
 
-// Runs on its own thread, so that the dashboard stays responsive during a simulation.
+// Worker thread entry point: simulates a story (a short, narrated protocol run) off the main thread, so that the
+// dashboard stays responsive.
 parentPort?.on('message', (request: StoryRequest) => {
   parentPort?.postMessage(playStory(request))
 })

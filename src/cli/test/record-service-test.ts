@@ -91,7 +91,10 @@ function planOf({ load, finalReads, prepare, open, check, atLeast = {} }: Servic
   }
 }
 
-/** Converts errors to `unavailable`, which the runner retries, because the service may not be reachable yet. */
+/**
+ * Runs the test's `prepare` function and converts its errors to `unavailable`, which the test runner retries, because
+ * the service may not be reachable yet.
+ */
 async function retried(prepare: () => Promise<void>): Promise<void> {
   try {
     await prepare()

@@ -16,13 +16,14 @@ export interface ServiceTest {
   readonly prepare?: () => Promise<void>
   /**
    * Opens the client of one worker. Its `invoke` returns `ok` if the call took effect, and `fail` if it certainly did
-   * not. A thrown error means unknown: the call may have taken effect, or may still.
+   * not. If it throws, the outcome is unknown: the call may have taken effect, or may do so later.
    */
   readonly open: (worker: LoadWorker) => WorkloadClient
   /** Checks the history: any checker of `dure/verify`, or your own. */
   readonly check: (history: RecordedHistory) => CheckResult
   /**
-   * Minimum number of acknowledged calls per function. A run with fewer proves nothing, so its verdict is `unknown`.
+   * Minimum number of acknowledged calls of each operation, keyed by the operation's name (`f`). A run with fewer
+   * proves nothing, so its verdict is `unknown`.
    */
   readonly atLeast?: Readonly<Record<string, number>>
   /** Number of workers, each making one call at a time (default 10). */
@@ -45,7 +46,7 @@ export interface ServiceTest {
 
 export interface ServiceFaults {
   readonly cluster: ClusterUnderTest
-  /** By default, every fault that the cluster supports. */
+  /** The kinds of fault to inject (default: every kind that the cluster supports). */
   readonly kinds?: readonly FaultKind[]
   /** Approximate duration of each fault, and of the gap between faults (default 2,000). */
   readonly intervalMs?: number

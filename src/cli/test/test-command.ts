@@ -273,7 +273,10 @@ async function printResult(
 
 const verdicts = { valid: 'good', invalid: 'bad', unknown: 'unknown' } as const
 
-/** Records the verdict in an existing cluster that was tested, so that its dashboard shows the test. */
+/**
+ * If the test ran against an existing cluster, writes the verdict to that cluster, so that its dashboard shows the
+ * test.
+ */
 async function recordForDashboard(
   context: CommandContext,
   { engine, endpoints, workload }: TestPlan,

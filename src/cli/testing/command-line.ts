@@ -25,10 +25,10 @@ export class TestCluster {
     this.basePort = basePort
   }
 
-  /** Chooses ports that are free. */
+  /** Creates a test cluster with free ports. */
   static async create(): Promise<TestCluster> {
     for (;;) {
-      // Stay below the range of ephemeral ports.
+      // Choose a base port below the operating system's range of ephemeral ports.
       const basePort = 12_000 + 200 * Math.floor(Math.random() * 90)
       const isFree = await requireFreePorts(addressesOf(layoutOf(5, basePort))).then(
         () => true,
@@ -95,7 +95,7 @@ export class TestCluster {
     const child = this.#up
     if (child === undefined || child.exitCode !== null) return Promise.resolve(child?.exitCode ?? null)
     return new Promise((resolve) => {
-      // Unlike 'exit', 'close' follows the last output.
+      // Wait for 'close', because 'exit' can fire before the child's last output has been read.
       child.once('close', resolve)
       child.kill(signal)
     })

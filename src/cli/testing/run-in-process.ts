@@ -4,7 +4,7 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { indexCommands, runCommandLine } from '../program.ts'
 import type { Shell } from '../shell.ts'
 
-// Loads every command now, so that the first test does not spend its timeout on it.
+// Import every command's module now, so that the first test does not spend its timeout on loading them.
 await indexCommands()
 
 export interface Ran {

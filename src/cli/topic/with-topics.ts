@@ -48,7 +48,7 @@ async function readableEventStores(store: KeyValueStore, call: CallOptions): Pro
   try {
     for await (const name of eventStoreNames(store, call)) names.add(name)
   } catch (error) {
-    // A user with a role for one topic may still ask about that topic.
+    // Ignore `forbidden`: a user whose role covers one topic may not list event stores, but may still query that topic.
     if (!(error instanceof DureError && error.code === 'forbidden')) throw error
   }
   return names

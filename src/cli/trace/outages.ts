@@ -2,7 +2,7 @@ import type { FailureJson, TraceSummary } from '../../server/traces/traces-json.
 
 /** A service without a failure for this long has recovered. */
 const QUIET_MS = 5_000
-/** A client error (4xx other than 429) does not indicate an outage. */
+/** Matches HTTP client errors (4xx other than 429), which do not indicate an outage. */
 const WRONG_REQUEST = /^status 4(?!29)\d\d$/
 
 /** A period of consecutive failures that originated in the same service. */

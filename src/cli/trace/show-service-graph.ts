@@ -27,8 +27,8 @@ export async function showServiceGraph(context: CommandContext, options: GlobalO
 }
 
 /**
- * Shows where errors originated, from the retained traces. The table cannot, because one error fails every call above
- * it.
+ * Prints the services in which errors originated, based on the retained traces. The table of calls cannot show this,
+ * because one error also fails every upstream call.
  */
 async function showOrigins(context: CommandContext, options: GlobalOptions): Promise<void> {
   const responses = await queryNodes(options, 'service graph', allFailed)

@@ -7,13 +7,13 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { queryNodes } from './query-nodes.ts'
 
-/** `dure trace show`: prints the finding in one sentence, then the tree of spans. */
+/** Implements `dure trace show`: prints a one-sentence diagnosis of the trace, then its tree of spans. */
 export async function showTrace(context: CommandContext, id: string, options: GlobalOptions): Promise<void> {
   if (!/^[\da-f]{1,32}$/i.test(id)) {
     throw new DureError('invalid', `${JSON.stringify(id)} is not a trace id: use one from dure trace list`)
   }
   const responses = await queryNodes(options, 'trace show', (node) => node.trace(id))
-  // Services that send to different nodes leave part of the trace on each. Show the largest part.
+  // If services send their spans to different nodes, each node has only part of the trace. Show the largest part.
   const [trace] = responses
     .flatMap((response) => response ?? [])
     .sort((left, right) => right.spans - left.spans)
@@ -41,5 +41,5 @@ export async function showTrace(context: CommandContext, id: string, options: Gl
   await writeData(context, `${finding}\n\n${renderTable(columns, rows, context.styles.stdout)}`)
 }
 
-/** With clock skew, a span may appear to start before the request. */
+/** Formats a span's offset from the start of the request. Clock skew can make the offset negative. */
 const moment = (afterMs: number): string => `${afterMs < 0 ? '-' : ''}${formatDuration(Math.abs(afterMs))}`

@@ -23,7 +23,7 @@ import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 import { confirmOnNodes, warnUnconfirmed } from './confirm-on-nodes.ts'
 
-/** Limits apply per node, and 0 means unlimited. */
+/** The roles and limits of a user, as given on the command line. Limits apply per node, and 0 means unlimited. */
 export interface UserOptions {
   readonly role: readonly string[]
   readonly perSecond?: number
@@ -151,7 +151,7 @@ function change(
   })
 }
 
-/** Returns once all nodes have applied the change, or after printing a warning. */
+/** Stores a change to a user. Returns once all nodes have applied it, or after warning about those that have not. */
 async function writeUser(
   context: CommandContext,
   store: KeyValueStore,
@@ -161,8 +161,8 @@ async function writeUser(
 ): Promise<void> {
   const isCaller = userOfToken(context.shell.env.DURE_USER_TOKEN ?? '') === name
   const written = await write().catch((error: unknown) => {
-    // A user that changes itself is disconnected before the response, and its retry is refused. It must still see its
-    // new token.
+    // A user who changes their own account is disconnected before the response arrives, and the retry is refused as
+    // `forbidden`. Tolerate that error, because the user must still see their new token.
     const isShutOut = error instanceof DureError && error.code === 'forbidden' && error.outcome === 'unknown'
     if (!isShutOut || !isCaller) throw error
     return undefined

@@ -11,9 +11,12 @@ import { pause } from '../service/pause.ts'
 import { withTopics } from '../topic/with-topics.ts'
 
 const POLL_MS = 1_000
-/** Scale up when jobs wait longer than this. A new process gets the same time to take effect. */
+/**
+ * Start more worker processes when a job has waited longer than this. After scaling up, wait the same time before
+ * scaling up again, so that the new process can take effect.
+ */
 const WAIT_MS_MAX = 2_000
-/** Scale down when nothing has waited for this long. */
+/** Stop a worker process when no job has been waiting for this long. */
 const CALM_MS = 30_000
 const RESTART_MS = 1_000
 
@@ -91,7 +94,7 @@ async function runWorkers(
   const over = new AbortController()
   const ending = AbortSignal.any([interrupted, over.signal])
   const running: AbortController[] = []
-  /** Includes the processes that are shutting down. */
+  /** Every worker process that has not exited yet, including those that are shutting down. */
   const all = new Set<Promise<void>>()
   let changedMs = performance.now()
   let waitedMs = changedMs
@@ -145,7 +148,7 @@ async function keepRunning(
   while (!signal.aborted) {
     const ending = await runProgram(argv, given, [signal]).then(
       (code) => `a process of ${name} ended with ${code}`,
-      // The program file may be missing briefly during a deployment.
+      // Treat a failure to start like an exit, because the program file may be missing briefly during a deployment.
       (error: Error) => error.message,
     )
     if (signal.aborted) return

@@ -13,7 +13,10 @@ export interface CallDependencies {
   isClosed: boolean
 }
 
-/** Timeout of the first attempt, after which another node is tried. It doubles with each unanswered attempt. */
+/**
+ * Timeout of a call's first attempt, after which the client tries another node. The timeout doubles with each attempt
+ * that gets no response.
+ */
 export const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 
@@ -33,7 +36,7 @@ export class Call<Value> {
   #problem: string | undefined
   #atEnd: (() => void) | undefined
 
-  /** `repeatsUnknown`: whether to retry after an attempt whose outcome is unknown. */
+  /** `repeatsUnknown` says whether the call may retry after an attempt that may have taken effect. */
   constructor(
     dependencies: CallDependencies,
     timeoutMs: number,
@@ -61,7 +64,7 @@ export class Call<Value> {
     return this.#problem
   }
 
-  /** Runs once, right before the call ends or `endStage` is called. */
+  /** Registers a cleanup function, which runs once, right before the call ends or when `endStage` is called. */
   onEnd(run: () => void): void {
     this.#atEnd = run
   }
@@ -83,13 +86,16 @@ export class Call<Value> {
     this.#done(error, undefined)
   }
 
-  /** `onResponse` receives every response except retryable errors. */
+  /**
+   * Sends the request, and retries retryable errors until the deadline. `onResponse` receives the successful response;
+   * an error that is not retried fails the call.
+   */
   send(makeRequest: () => Request, onResponse: (response: Response) => void): void {
     const { runtime, transport, isClosed } = this.#dependencies
     if (isClosed) return this.fail(this.#error('closed', 'the client was closed'))
     const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
-    // An attempt that cannot be retried gets all the remaining time.
+    // A call that must not be retried after a timeout gives its attempt all the remaining time.
     const attemptMs = this.#repeatsUnknown
       ? backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, this.#unanswered)
       : leftMs

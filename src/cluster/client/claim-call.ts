@@ -4,7 +4,10 @@ import type { Call } from './call.ts'
 import { completeRefusedWrite } from './complete-write.ts'
 import type { SessionWrite } from './session-writes.ts'
 
-/** A claim as a write of a session, so that it is applied at most once and in order with the client's commits. */
+/**
+ * Wraps a claim (a request that atomically selects rows and moves them, as a worker does to claim jobs) as a write in
+ * the client's session, so that it is applied at most once and in order with the client's commits.
+ */
 export function claimWrite(call: Call<ClaimResult>, request: ClaimRequest): SessionWrite {
   const { comparisons = [], selections, label, skipMarker } = request
   return {

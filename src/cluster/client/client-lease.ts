@@ -10,7 +10,7 @@ import type { RunCall } from './run-call.ts'
 
 const RELEASE_TIMEOUT_MS = 5_000
 
-/** Implements the port's `Lease` for a lease that the client's `LeaseRenewer` keeps alive. */
+/** Implements the key-value store's `Lease` interface for a lease that the client's `LeaseRenewer` keeps alive. */
 export class ClientLease implements Lease {
   readonly id: string
   readonly token: FencingToken
@@ -68,7 +68,7 @@ export class ClientLease implements Lease {
     const releasing = this.#release(options)
     this.#released = releasing
     releasing.catch(() => {
-      // Lets the next call retry the release.
+      // The release failed. Forget its promise, so that the next call to release the lease tries again.
       if (this.#released === releasing) this.#released = undefined
     })
     return releasing
@@ -91,7 +91,10 @@ export class ClientLease implements Lease {
     )
   }
 
-  /** Checks the clock directly: after a process pause, application code may run before the timers fire. */
+  /**
+   * Marks the lease as lost if it may have expired. It reads the clock instead of relying on a timer, because after a
+   * process pause, application code may run before the timers fire.
+   */
   #checkExpiry(): void {
     const { id, ttlMs, aliveUntilMs } = this.#renewed
     if (this.#reason === undefined && this.#runtime.clock.monotonicMs() >= aliveUntilMs) {

@@ -6,7 +6,7 @@ import { ClientLease } from './client-lease.ts'
 import type { GrantedLease } from './renewed-lease.ts'
 import type { RunCall } from './run-call.ts'
 
-/** The leases of one store. */
+/** Grants and tracks the leases of one client-side store, and releases them when the store closes. */
 export class ClientLeases {
   readonly #runtime: Runtime
   readonly #client: Client
@@ -46,7 +46,7 @@ export class ClientLeases {
     this.#own.set(lease, () => id)
   }
 
-  /** Best-effort release when the store closes. A lease that cannot be released expires. */
+  /** Releases all held leases when the store closes (best effort). A lease that cannot be released expires. */
   giveUp(timeoutMs: number): void {
     for (const lease of [...this.#held]) lease.giveUp(timeoutMs)
   }

@@ -54,8 +54,8 @@ import { scanSnapshot } from './partitions/snapshot-scan.ts'
 import { requestRemoval } from './request-removal.ts'
 
 /**
- * Implements the key-value port on a cluster by routing each key to its Raft group. Most keys belong to the
- * system group; the client learns of other groups when a node refuses a key.
+ * Implements `KeyValueStore` on a cluster by routing each key to its Raft group. Most keys belong to the system group
+ * (group 0). The client learns of other groups by reading the partition maps when a node refuses a key.
  */
 export class ClientStore implements KeyValueStore {
   readonly guarantees: Guarantees
@@ -104,7 +104,10 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** False in partitions, where a commit may wait for an intent and a cross-partition commit takes two rounds. */
+  /**
+   * Whether callers should batch unrelated calls on this key into one commit. False for a key of a partitioned
+   * keyspace, where a commit may wait for another transaction's lock, and a commit across partitions takes two rounds.
+   */
   prefersSharedCalls(key: Uint8Array): boolean {
     return this.#maps.all.size === 0 || this.#maps.groupOf(key) === FIRST_GROUP
   }
@@ -150,7 +153,10 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** The system group applies a claim natively. Any other claim is emulated with `range` and `commit`; see DESIGN.md. */
+  /**
+   * Atomically selects and moves rows. For keys of the system group, the state machine does this in one command. Any
+   * other claim is emulated with `range` and `commit`; see DESIGN.md.
+   */
   async claim(request: ClaimRequest, options: CallOptions = {}): Promise<ClaimResult> {
     validateClaim(request, options)
     const isSplit = request.selections.some(({ sources }) =>
@@ -164,7 +170,9 @@ export class ClientStore implements KeyValueStore {
     return this.partialRange(range, options)
   }
 
-  /** Without `onMissing`, every partition must respond. */
+  /**
+   * Reads a range, reporting unresponsive partitions to `onMissing`. Without `onMissing`, every partition must respond.
+   */
   async *partialRange(
     range: KeyRange,
     options: RangeOptions,
@@ -207,7 +215,10 @@ export class ClientStore implements KeyValueStore {
     return new ReroutingWatch({ found, first, next })
   }
 
-  /** Returns the watch that replaces `before` when the keyspace was split, while still empty, during the watch. */
+  /**
+   * Handles a keyspace that was split into partitions, while still empty, after the watch `before` began. Returns a
+   * watch that replaces `before` and reads every partition from its beginning.
+   */
   async #watchFromSplit(
     name: string,
     range: BoundedRange,
@@ -227,15 +238,16 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Returns undefined if the watch must start in the system group: the keyspace is not known to be split, or
-   * was not yet split at the cursor.
+   * Opens a watch across the partitions of a split keyspace. Returns undefined if the watch must start in the system
+   * group instead, because the keyspace is not known to be split, or was not yet split at the cursor `from`.
    */
   #watchSplit(name: string, range: BoundedRange, { from, signal }: WatchOptions = {}): Watch | undefined {
     if (!this.#maps.all.has(name)) return undefined
     if (from !== undefined && !isOfPartitions(from)) {
       if (this.#isBeforeSplit(name, from)) return undefined
-      // A cursor from before the map was written fails here, and a later one is refused as `invalid` by
-      // `PartitionsWatch`. Otherwise a loop that takes a new cursor after each `compacted` error would never end.
+      // A system group cursor from after the split cannot be resumed in the partitions. If it predates the write of the
+      // partition map, fail with `compacted`. A later cursor is left to `PartitionsWatch`, which rejects it as
+      // `invalid`; otherwise a caller that takes a new cursor after each `compacted` error would loop forever.
       if (readCursor(from).position.index <= this.#maps.versionOf(name))
         return new ReroutingWatch({ found: Promise.reject(noCursorInPartitions(name)) })
     }
@@ -310,7 +322,10 @@ export class ClientStore implements KeyValueStore {
     return isRefusal(error) && (await this.#maps.grewSince(revision, options))
   }
 
-  /** Invalid arguments go to the system group's store, which validates and rejects them. */
+  /**
+   * Returns the Raft groups that own the keys. Invalid arguments are routed to the system group, whose store validates
+   * and rejects them.
+   */
   #groupsOf(keys: readonly Uint8Array[]): ReadonlySet<GroupId> {
     if (this.#maps.all.size === 0 || !Array.isArray(keys)) return firstOnly
     return new Set(keys.map((key) => this.#groupOf(key)))

@@ -20,7 +20,10 @@ export interface ClientWatchDependencies {
 
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
-/** Implements the port's `Watch` on a `WatchStream`, adding promises, an abort signal and string cursors. */
+/**
+ * Implements the key-value store's `Watch` interface on a `WatchStream`, adding promises, an abort signal and string
+ * cursors.
+ */
 export class ClientWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #dependencies: ClientWatchDependencies
@@ -35,7 +38,10 @@ export class ClientWatch implements Watch {
   #at = 0
   #handedOver: Cursor | undefined
   #count = 0
-  /** `error` is thrown after all earlier changes are delivered. It is undefined for a normal end. */
+  /**
+   * Set once the watch has ended. `error` is thrown to the consumer after all earlier changes are delivered, and is
+   * undefined for a normal end.
+   */
   #end: { readonly error: DureError | undefined } | undefined
 
   constructor(dependencies: ClientWatchDependencies) {
@@ -44,7 +50,7 @@ export class ClientWatch implements Watch {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
-    // A caller that does not await `ready` gets the same error from the iterator.
+    // Avoid an unhandled rejection. A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
     this.#stream = dependencies.open({
       ready: (position) => this.#opened(position),
@@ -162,11 +168,15 @@ export class ClientWatch implements Watch {
     this.#dependencies.signal?.removeEventListener('abort', this.#abort)
     this.#dependencies.over(this)
     this.#neverReady(error ?? new DureError('closed', 'the watch was closed'))
-    // Consumers wait only when every received change has been delivered.
+    // End the pending `next()` calls. No change is skipped, because a call is pending only when every received change
+    // has been delivered.
     for (const waiting of this.#waiting.splice(0)) this.#atEnd().then(waiting.resolve, waiting.reject)
   }
 
-  /** Throws the error once and then reports `done`, as a generator does. */
+  /**
+   * The result of `next()` after the watch has ended: it throws the watch's error once and then reports `done`, as a
+   * generator does.
+   */
   #atEnd(): Promise<IteratorResult<Change, undefined>> {
     const error = this.#end?.error
     if (error === undefined) return Promise.resolve(DONE)
@@ -175,7 +185,10 @@ export class ClientWatch implements Watch {
   }
 }
 
-/** Copies the bytes: a view would retain the whole message, or let the caller modify the node's memory. */
+/**
+ * Converts a change from its wire format. It copies the bytes, because a view would retain the whole message, or let
+ * the caller modify an in-process node's memory.
+ */
 function changeOf({ key, value, version, ordinal }: WireChange, history: number): Change {
   const cursor = cursorOf({ history, index: version as number as CursorPosition['index'], ordinal })
   const own = new Uint8Array(key)

@@ -42,7 +42,7 @@ export interface AcknowledgedTransaction extends Transaction {
   readonly requirements?: WriteRequirements
 }
 
-/** The port's transaction, with lease ids instead of leases and ranges in their wire form. */
+/** A transaction as the client sends it: with lease ids instead of `Lease` objects, and ranges in their wire format. */
 export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operations' | 'ranges'> {
   /** The key ranges that the commit depends on. If present, the list is not empty. */
   readonly ranges?: readonly CommandRange[]
@@ -51,7 +51,9 @@ export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operat
 
 export interface Page {
   readonly rows: readonly StoredRow[]
-  /** The intents that cross-partition transactions hold on the keys that were read. */
+  /**
+   * The write intents (locks with pending values) that cross-partition transactions hold on the keys that were read.
+   */
   readonly intents: readonly StoredRow[]
   readonly next: Uint8Array | undefined
   /** The snapshot id to send with the request for the next page. */
@@ -172,8 +174,8 @@ export class Client {
     const isSure = this.#writes.isReady || this.#group !== FIRST_GROUP
     const settings = isSure ? undefined : settingsOf(transaction)
     if (settings === undefined) return this.#commitInSession(call, transaction)
-    // Opening a session needs a leader, which a write to a leaderless keyspace must not depend on. So first
-    // ask the nearest node for the keyspace's settings.
+    // Opening a session needs a Raft leader, but a write to a leaderless keyspace must work without one. So first read
+    // the keyspace's settings from the nearest node, to find out whether the write needs a session.
     call.send(
       () => ({ kind: 'get', key: settings, consistency: 'eventual' }),
       (response) => {
@@ -190,7 +192,10 @@ export class Client {
     this.#writes.send(call, claimWrite(call, request))
   }
 
-  /** Not retried after an unknown outcome, because the update could be applied twice. */
+  /**
+   * Changes a counter or a set. It is not retried after an attempt whose outcome is unknown, because the change could
+   * be applied twice.
+   */
   update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<Written>): void {
     const call = new Call(this.#dependencies, timeoutMs, done, { repeatsUnknown: false })
     const end = key.indexOf(0)
@@ -326,8 +331,8 @@ function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
 const FIRST_OF_BLOCKS = 0x2b
 
 /**
- * A commit without a session is deduplicated by the caller's idempotency key, across processes and sessions.
- * In a leaderless keyspace it is not deduplicated.
+ * Sends a commit outside any client session. The cluster deduplicates its retries by the caller's idempotency key,
+ * across processes and sessions. In a leaderless keyspace they are not deduplicated.
  */
 function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
   const { idempotencyKey = '', comparisons = [], ranges, operations, acknowledge, requirements } = transaction
@@ -353,8 +358,8 @@ function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTrans
 }
 
 /**
- * Counts the intent rows that precede the data in a partition's first page. Returns 0 if the request itself
- * reads intents.
+ * Counts the rows at the start of a partition's first page that are write intents (locks of cross-partition
+ * transactions) and not data. Returns 0 if the request itself asks for intent rows.
  */
 function intentsBefore(request: PageRequest, rows: readonly StoredRow[]): number {
   const [asked] = request.kind === 'get-many' ? request.keys : [request.from]

@@ -4,8 +4,8 @@ import type { Client } from './client.ts'
 import type { RunCall } from './run-call.ts'
 
 /**
- * The delay before an insufficient protocol version is checked again. It is short, because a new or freshly
- * upgraded cluster soon raises its version.
+ * After the cluster has reported a protocol version that is too low for a feature, the client waits this long before it
+ * asks again. It is short, because a new or freshly upgraded cluster soon raises its version.
  */
 const RETRY_INTERVAL_MS = 1_000
 
@@ -27,12 +27,15 @@ export class ClusterProtocol {
     this.#run = run
   }
 
-  /** Whether an earlier call has found this version. Sends no request. */
+  /** Whether the cluster is already known to use at least this protocol version. Sends no request. */
   hasReached(version: number): boolean {
     return this.#inUse >= version
   }
 
-  /** Like `reaches`, but never returns false from the cache. */
+  /**
+   * Whether the cluster uses at least this protocol version. Unlike `reaches`, it asks a node again even if a recent
+   * response reported a lower version.
+   */
   reachesNow(version: number, options: CallOptions): Promise<boolean> {
     this.#retryAtMs = Number.NEGATIVE_INFINITY
     return this.reaches(version, options)

@@ -11,8 +11,8 @@ import { leaseExpired } from './renewed-lease.ts'
 type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
 
 /**
- * Completes a write with the state machine's result, which also resolves earlier attempts with an unknown
- * outcome.
+ * Completes a write call with the state machine's result. The result is final even if the outcome of earlier attempts
+ * was unknown, because all attempts are the same deduplicated write.
  */
 export function completeWrite(call: Call<CommitResult>, result: CommandResult): void {
   switch (result.kind) {
@@ -33,7 +33,7 @@ const committed = ({ version, existed, numbers }: CommittedResult): CommitResult
   ...(numbers && { numbers }),
 })
 
-/** Fails a call whose result is a refusal or is of an unexpected kind. */
+/** Fails a write call if the state machine refused the write, or returned an unexpected kind of result. */
 export function completeRefusedWrite(
   call: Pick<Call<unknown>, 'fail' | 'isUnknown'>,
   result: CommandResult,

@@ -5,20 +5,24 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import type { Consistency, ReadRequirements, WriteRequirements } from '../wire/envelope/envelope.ts'
 
-/** Whether a read needs more than the consistency levels that every cluster version supports. */
+/** Whether a read asks for causal consistency, a read session or a read quorum, which older clusters do not support. */
 export const hasRequirements = ({ consistency, session, read }: ReadOptions): boolean =>
   consistency === 'causal' || session !== undefined || read !== undefined
 
 /**
- * The level for a read whose requirements cannot be sent; a strong read satisfies all of them. Undefined
- * selects the keyspace's own level.
+ * Reduces a read's options to `strong` or `eventual`, for requests that cannot carry more. A read that asks for causal
+ * consistency, a session or a quorum becomes `strong`, which satisfies all three. Undefined selects the keyspace's
+ * default level.
  */
 export function plainLevel(options: ReadOptions): 'strong' | 'eventual' | undefined {
   if (hasRequirements(options)) return 'strong'
   return options.consistency && (options.consistency === 'eventual' ? 'eventual' : 'strong')
 }
 
-/** A session can raise the consistency level of a read, but never lowers it. */
+/**
+ * Converts read options to the consistency level and requirements sent to a node. A read-your-writes session can raise
+ * the level of a read, but never lowers it.
+ */
 export function readWithRequirements(
   key: Uint8Array,
   { consistency, session, read = 0 }: ReadOptions,
@@ -31,7 +35,10 @@ export function readWithRequirements(
   }
 }
 
-/** Returns undefined for a write without requirements, which every node version supports. */
+/**
+ * Returns the ordering requirements sent with a write: the version that it must follow, and the siblings that it
+ * replaces. Returns undefined if there are none, which gives a request that every node version supports.
+ */
 export function writeRequirements(
   key: Uint8Array,
   { session, replaces }: Pick<WriteOptions, 'session' | 'replaces'>,
@@ -44,8 +51,9 @@ export function writeRequirements(
 }
 
 /**
- * Builds the context of a read: the dots (sibling ids) that a node sent, tagged with the checksum of their
- * key. If they were used with another key, the dots would remove values that were never read.
+ * Builds the causal context that a read returns and a later write passes back: the dots (ids of the concurrent values)
+ * that the node sent, prefixed with a checksum of the key. The checksum detects use with another key, where the dots
+ * would remove values that were never read.
  */
 export const contextOf = (key: Uint8Array, dots: Uint8Array): string =>
   `${checksum(key).toString(36)}/${text(dots)}`

@@ -1,7 +1,10 @@
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { type Call, unexpected } from './call.ts'
 
-/** Completes the call with the current feed position, which follows every write that finished before the call. */
+/**
+ * Asks a node for the current position in the change feed, and completes the call with it. The position is after every
+ * write that finished before the call.
+ */
 export function requestCurrentPosition(call: Call<CursorPosition>): void {
   call.send(
     () => ({ kind: 'cursor' }),

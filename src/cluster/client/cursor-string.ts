@@ -5,8 +5,9 @@ import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
 /**
- * A cursor consists of canonical base-36 numbers: history, index, ordinal, and the group unless it is the
- * system group.
+ * Matches a watch cursor, which consists of base-36 numbers: the cluster's history id, the log index, the change's
+ * ordinal within that log entry, and the Raft group unless it is the system group. Only the canonical spelling is
+ * valid.
  */
 const FORM = /^([0-9a-z]{1,7})-([0-9a-z]{1,11})-([0-9a-z]{1,11})(?:-([0-9a-z]{1,11}))?$/
 const HISTORY_MAX = 0xffff_ffff

@@ -83,11 +83,11 @@ const END_SESSION_MS_MAX = 500
 /** The first protocol version with multi-key snapshot reads and reverse range reads. */
 const NEW_READS_VERSION = 4
 
-/** The operations that a partition's store needs when a cross-partition transaction has locked one of its keys. */
+/** What a partition's store needs to handle keys that a cross-partition transaction has locked. */
 export interface PartitionSupport {
   /** The store of the system group, which has the leases. */
   readonly first: GroupStore
-  /** Whether a read that found these intents missed a transaction that had already committed. */
+  /** Whether a read is stale because one of the write intents (locks) it found belongs to a committed transaction. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
   /** Resolves when the transaction that locks the key may have released it. */
   free(key: Uint8Array, options: CallOptions): Promise<unknown>
@@ -103,13 +103,16 @@ export class GroupStore implements KeyValueStore {
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #onClose: () => Promise<void>
-  /** The calls in flight, which `close` fails. */
+  /** The calls in flight, which are rejected when the store closes. */
   readonly #open = new IndexedSet<OpenCall>()
   readonly #watches = new Set<ClientWatch>()
   #closing: Promise<void> | undefined
   readonly #run: RunCall = (...call) => this.#call(...call)
   readonly #partition: PartitionSupport | undefined
-  /** The default read level. It becomes `own` once a keyspace refuses `strong`, which proves all nodes support it. */
+  /**
+   * The level sent for reads that name none: `strong`, which all node versions understand, until a keyspace refuses it.
+   * That refusal proves that all nodes support `own` (the keyspace's default level).
+   */
   #usualLevel: 'strong' | 'own' = 'strong'
 
   constructor(
@@ -133,7 +136,7 @@ export class GroupStore implements KeyValueStore {
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<Stored> {
     validateKey(key)
     validateReadOptions(options)
-    // `getMany` also returns any intent on the key.
+    // In a partition, read with `getMany`, which also checks whether a cross-partition transaction has locked the key.
     if (this.#partition !== undefined) return (await this.getMany([key], options))[0]!
     if (hasRequirements(options) && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))) {
       const { consistency, requirements } = readWithRequirements(key, options)
@@ -218,7 +221,7 @@ export class GroupStore implements KeyValueStore {
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd
         : readRange
-    // Of the optional hints, only `valueBytesMax` saves enough to justify an extra request for the protocol version.
+    // Hints need a known protocol version. Only the `valueBytesMax` hint saves enough to justify requesting it.
     if (options.valueBytesMax !== undefined) await this.#protocol.reaches(CLAIMS_VERSION, options)
     const sendsHints = this.#protocol.hasReached(CLAIMS_VERSION)
     const level = this.#usualLevel
@@ -236,7 +239,7 @@ export class GroupStore implements KeyValueStore {
     return { ...options, consistency: plainLevel(options) ?? this.#usualLevel }
   }
 
-  /** Switches the default level to `own` if a read without a level was refused by a leaderless keyspace. */
+  /** Returns true, and defaults to the keyspace's own read level, if a leaderless keyspace refused our default. */
   #learnsLevel(error: unknown, level: 'strong' | 'own', options: ReadOptions): boolean {
     const isRefused = error instanceof DureError && error.code === 'unsupported'
     if (!isRefused || plainLevel(options) !== undefined || level === 'own') return false
@@ -283,7 +286,7 @@ export class GroupStore implements KeyValueStore {
   async #close(timeoutMs: number, others?: Promise<unknown>): Promise<void> {
     const startedMs = this.#runtime.clock.monotonicMs()
     for (const watch of this.#watches) watch.stop(new DureError('closed', 'the store was closed'))
-    // The lease releases are the last calls that the store accepts.
+    // Release the held leases. These are the last calls that the closing store accepts.
     if (this.#partition === undefined) this.#leases.giveUp(timeoutMs)
     await this.#drained(timeoutMs)
     const closed = new DureError('closed', 'the store was closed while this call was in flight', {
@@ -293,7 +296,7 @@ export class GroupStore implements KeyValueStore {
     const leftMs = timeoutMs - (this.#runtime.clock.monotonicMs() - startedMs)
     const endMs = leftMs > 0 ? Math.min(leftMs, END_SESSION_MS_MAX) : END_SESSION_MS_MAX
     const ended = new Promise<void>((resolve) => this.#client.endSession(endMs, resolve))
-    // The request is sent even if no time is left to wait for the response.
+    // The request to end the session is sent even if no time is left to wait for its response.
     if (leftMs > 0) await ended
     if (others !== undefined) await others
     this.#client.close()
@@ -329,7 +332,7 @@ export class GroupStore implements KeyValueStore {
     )
   }
 
-  /** Like `commit`, but fails if a cross-partition transaction holds a key (see `lockedKeyIn`). */
+  /** Like `commit`, but throws instead of waiting if another transaction has locked a key (see `lockedKeyIn`). */
   async commitOnce(transaction: Transaction, options: CallOptions): Promise<CommitResult> {
     validateTransaction(transaction, this.#leases.isOwn)
     return this.#send(transaction, options)
@@ -352,7 +355,7 @@ export class GroupStore implements KeyValueStore {
     return this.#protocol.reachesNow(version, options)
   }
 
-  /** Expects validated arguments. */
+  /** Commits a transaction. The caller must have validated the arguments. */
   async #commit(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
     if (writesDefinitions(transaction)) await requireChangeTracking(this.#runtime, this.#protocol, options)
     const isPlain = options.session === undefined && options.replaces === undefined
@@ -391,7 +394,7 @@ export class GroupStore implements KeyValueStore {
     return result
   }
 
-  /** Builds the check for a read that missed a committed transaction. Eventual reads skip it: they may be stale. */
+  /** Returns a check for whether a read missed a committed transaction. Eventual reads may be stale, so skip it. */
   #isOld(options: ReadOptions): IsOld {
     const { signal, timeoutMs } = options
     const partition = this.#partition

@@ -1,7 +1,7 @@
 import { type GroupId, groupId } from '../../foundation/ids.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
-/** The group of a cursor or lease id without a group suffix. */
+/** The system group, Raft group 0. A cursor or lease id without a group suffix belongs to it. */
 export const FIRST_GROUP = groupId(0)
 
 /**

@@ -4,7 +4,10 @@ import { DureError } from '../../foundation/errors.ts'
 export const isRefusal = (error: unknown): boolean =>
   error instanceof DureError && error.code === 'unsupported' && error.outcome === 'failed'
 
-/** Dure 0.1.0 reports a command that it does not know as malformed. */
+/**
+ * Rethrows an error, converting `protocol` to `unsupported` with advice to upgrade: a Dure 0.1.0 node reports a command
+ * that it does not know as malformed.
+ */
 export function refusedByOldNode(error: unknown): never {
   if (!(error instanceof DureError) || error.code !== 'protocol') throw error
   const message =

@@ -4,13 +4,13 @@ import { encodeCommand } from '../wire/command/codec.ts'
 import { ATTEMPT_MS_MAX, Call, type CallDependencies, unexpected } from './call.ts'
 import { aliveUntil, leaseDoubtful, leaseExpired, type RenewedLease } from './renewed-lease.ts'
 
-/** Limits the time that one keep-alive command occupies the state machine. */
+/** Maximum leases renewed by one keep-alive command, which limits the time that it occupies the state machine. */
 const LEASES_MAX = 1_000
 const ATTEMPT_MS_MIN = 50
 
 /**
- * Leases with the same TTL that are renewed by one command. Renewal is due after a third of the TTL, and is
- * retried until a response arrives or the leases expire. At least two unanswered attempts fit in that time.
+ * A batch of leases with the same TTL that are renewed by one command. Renewal is due after a third of the TTL, and is
+ * retried until a response arrives or the leases expire. The timeouts allow at least two attempts before expiry.
  */
 export class LeaseBatch {
   readonly #dependencies: CallDependencies
@@ -22,7 +22,7 @@ export class LeaseBatch {
   #isSending = false
   #next: Timer
   #end: Timer
-  /** When `#end` fires. No lease expires earlier. */
+  /** When the expiry timer `#end` fires. No lease in the batch expires before this time. */
   #endMs: number
 
   constructor(dependencies: CallDependencies, first: RenewedLease, onEmpty: () => void) {
@@ -92,7 +92,7 @@ export class LeaseBatch {
     this.#endAt(aliveUntilMs)
   }
 
-  /** No keep-alive was acknowledged in time, so leases that may have expired are treated as lost. */
+  /** Reports as lost the leases that may have expired because no keep-alive was acknowledged in time. */
   #expire(): void {
     const nowMs = this.#dependencies.runtime.clock.monotonicMs()
     let nextMs = Number.POSITIVE_INFINITY

@@ -2,7 +2,10 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId, type LeaseId, leaseId } from '../../foundation/ids.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
-/** A lease id consists of canonical decimal numbers: the id, and its group unless that is the system group. */
+/**
+ * Matches the string form of a lease id: the id in decimal without leading zeros, followed by its Raft group unless
+ * that is the system group.
+ */
 export const LEASE_ID_FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
 
 /**

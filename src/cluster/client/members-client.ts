@@ -12,8 +12,8 @@ const TIMEOUT_MS = 5_000
 const REMOVE_TIMEOUT_MS = 60_000
 
 /**
- * Builds a request about a departing node. The response to `drain` and `undo` is a `Drain`, and the response to
- * `report` is the `Removal` of a removed node.
+ * Builds a request about a node that is leaving the cluster. `drain` starts or continues the handover of its data and
+ * `undo` cancels it; both respond with a `Drain`. `report` responds with the `Removal` of a node that was removed.
  */
 export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
   kind: 'keyspace',
@@ -77,10 +77,11 @@ export class MembersClient {
   }
 
   /**
-   * Removes a member permanently, the leader too. A member that answers hands over all its data first, so the default timeout is 60,000.
-   * For a dead member, the result names the keyspaces of which only it had data.
+   * Removes a member permanently, even if it is the leader. A reachable member first hands over all its data, so the
+   * default timeout is 60,000 ms. For a dead member, the result names the keyspaces that had data only on that member.
    *
-   * Refused, unless `force`, when too few of the remaining voters answer, or when a handover is impossible and data could be lost.
+   * Unless `force` is set, the removal is refused if too few of the remaining voters respond, or if a handover is
+   * impossible and data could be lost.
    */
   async remove(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<Removal> {
     const { timeoutMs = REMOVE_TIMEOUT_MS } = options ?? {}
@@ -89,8 +90,8 @@ export class MembersClient {
   }
 
   /**
-   * Starts or continues the handover of a member's leaderless and primary keyspaces. Call it until `moving` is empty. Resolves with
-   * undefined if the cluster runs a version that cannot hand them over.
+   * Starts or continues moving a member's replicas of leaderless and primary-backup keyspaces to other nodes. Call it
+   * until `moving` is empty. Resolves with undefined if the cluster's version cannot move them.
    */
   drain(node: number, options?: MemberCallOptions): Promise<Drain | undefined> {
     return this.#departure('drain', node, options)
@@ -137,7 +138,10 @@ export class MembersClient {
     await this.close()
   }
 
-  /** Returns undefined from an older node, which interprets the request as naming an unknown keyspace. */
+  /**
+   * Sends a request about a node that is leaving the cluster. Returns undefined if the responding node is too old to
+   * support it, and so interprets it as naming an unknown keyspace.
+   */
   async #departure<Result>(
     action: Parameters<typeof departureRequest>[0],
     node: number,

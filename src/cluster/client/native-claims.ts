@@ -7,7 +7,10 @@ import { isRefusal } from './is-refusal.ts'
 import { owned } from './read-range.ts'
 import type { RunCall } from './run-call.ts'
 
-/** Sends claims to the state machine of the system group. */
+/**
+ * Sends claims (requests that atomically select rows and move them) to the system group, whose state machine executes
+ * each as one command.
+ */
 export class NativeClaims {
   readonly #client: Client
   readonly #run: RunCall
@@ -19,9 +22,13 @@ export class NativeClaims {
     this.#protocol = protocol
   }
 
-  /** Returns undefined if nothing was moved and the caller has to emulate the claim. */
+  /**
+   * Sends a claim to the state machine. Returns undefined if it moved no rows and the caller must fall back to
+   * emulating the claim with a range read and a commit.
+   */
   async send(request: ClaimRequest, options: CallOptions): Promise<ClaimResult | undefined> {
-    // Once the version is known nothing is awaited before the send, so claims and commits leave in the order of their calls.
+    // Skip the `await` once the cluster's protocol version is known to support claims, so that claims and commits are
+    // sent in the order in which they were called.
     const isSupported =
       this.#protocol.hasReached(CLAIMS_VERSION) || (await this.#protocol.reaches(CLAIMS_VERSION, options))
     if (!isSupported) return undefined

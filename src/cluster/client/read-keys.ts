@@ -19,7 +19,7 @@ export async function readKeys(
       const found = await readPages(client, run, keys, options, isOld)
       if (found !== undefined) return found
     } catch (error) {
-      // The snapshot's node is gone or was too slow, so restart with a new snapshot.
+      // Restart with a new snapshot if the old one has expired, because its node is gone or the read took too long.
       if (!(error instanceof DureError) || error.code !== 'snapshot-expired') throw error
     }
   }
@@ -50,7 +50,10 @@ async function readPages(
   }
 }
 
-/** Rows arrive in key-list order, and absent keys are omitted. Every page but the last ends with a row. */
+/**
+ * Appends the results of one page of a multi-key read to `found`. Rows arrive in the order of `keys`, and absent keys
+ * are omitted. Every page but the last ends with an existing key.
+ */
 function addPage(found: Stored[], keys: readonly Uint8Array[], { rows, next }: Page): void {
   let at = 0
   for (const key of keys) {

@@ -26,7 +26,10 @@ export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consisten
   readonly consistency: Consistency
 }
 
-/** Whether a snapshot misses the committed writes of the transactions whose intents it contains. */
+/**
+ * Checks whether a read's snapshot is stale: it contains write intents (locks) of cross-partition transactions that
+ * have committed, and so lacks their writes.
+ */
 export type IsOld = (intents: readonly StoredRow[]) => Promise<boolean>
 export const isNeverOld: IsOld = async () => false
 
@@ -50,8 +53,8 @@ export async function* readRange(
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
-  // Renews the snapshot by rereading the first row. That is never the last row, whose read would release the
-  // snapshot.
+  // Keep this read's snapshot alive by rereading the first row of the range. That row is never the last one, whose read
+  // would make the node release the snapshot.
   const leaveViews = views?.add(() => {
     if (snapshot === 0) return
     const first = { from: range.from, to: range.to, limit: 1 }
@@ -70,7 +73,8 @@ export async function* readRange(
       }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot
-      // Intents arrive with the first page, so no row has been yielded yet.
+      // Restart with a new snapshot if this one lacks the writes of a committed cross-partition transaction. That is
+      // safe: write intents arrive with the first page, so no row has been yielded yet.
       if (page.intents.length > 0 && (await isOld(page.intents))) {
         if (snapshot !== 0) client.endRange(snapshot)
         snapshot = 0
@@ -111,7 +115,10 @@ export async function* readToTheEnd(
   }
 }
 
-/** Copies bytes for the caller: a view would retain the whole message, or let the caller modify the table. */
+/**
+ * Copies bytes before they are returned to the caller. A view would retain the whole message, or let the caller modify
+ * an in-process node's data.
+ */
 export const owned = (bytes: Uint8Array): Uint8Array =>
   bytes.length > IN_HEAP_BYTES_MAX ? new Uint8Array(bytes) : smallCopy(bytes, 0, bytes.length)
 

@@ -16,7 +16,7 @@ export interface RenewedLease {
   readonly id: LeaseId
   readonly ttlMs: number
   aliveUntilMs: number
-  /** Called at most once, and never after `drop`. */
+  /** Called when the lease is lost: at most once, and never after `LeaseRenewer.drop`. */
   readonly lost: (reason: DureError) => void
 }
 

@@ -14,8 +14,9 @@ export const writesDefinitions = ({ operations }: Transaction): boolean =>
   operations.some(({ kind, key }) => kind === 'put' && keyspaceTrackedBy(key) !== undefined)
 
 /**
- * Throws `unsupported` unless the cluster marks foreign writes. The client must check this, because an older node would
- * store the definitions like any other row, and the indexes would then go wrong unnoticed.
+ * Throws `unsupported` unless the cluster records which keys were written without updating their secondary indexes. The
+ * client must check this before it writes index definitions: an older node would store them like any other row, and the
+ * indexes would then become inconsistent unnoticed.
  */
 export async function requireChangeTracking(
   runtime: Runtime,

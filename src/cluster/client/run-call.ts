@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { Done } from './call.ts'
 
-/** Wraps a callback-based call in a promise, applying the port's call options. */
+/** Wraps a callback-based client call in a promise, and applies the timeout and abort signal of `options`. */
 export type RunCall = <Value>(
   options: CallOptions,
   changes: boolean,

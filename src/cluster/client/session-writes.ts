@@ -25,9 +25,11 @@ export interface SessionWrite {
   /** See `WriteOptions`. */
   readonly acknowledge?: number
   readonly requirements?: WriteRequirements
-  /** Called again for each attempt. */
+  /** Builds the write's command with the given session and sequence number. It is called again for each attempt. */
   command(position: WriteSequence): Command
-  /** Completes the call. Receives every result except an expired session. */
+  /**
+   * Completes the call with the state machine's result. An expired session is handled elsewhere and never passed here.
+   */
   completeWrite(result: CommandResult): void
 }
 

@@ -2,7 +2,7 @@ import type { GroupId } from '../../foundation/ids.ts'
 import type { ChangeBatch } from '../wire/envelope/change-batch.ts'
 import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
 
-/** `sequence` counts the batches of one watch from 1. */
+/** Receives a batch of changes of a watch. `sequence` numbers the batches of one watch, starting at 1. */
 export type WatchReceiver = (sequence: number, batch: ChangeBatch) => void
 
 /** Carries a client's requests to a cluster: over the network, or directly to the node in this process. */
@@ -29,6 +29,9 @@ export interface Transport {
 export interface OpenWatch {
   /** Sets the total number of bytes that the node may send, counted from the opening of the watch. */
   allow(allowedBytes: number): void
-  /** `isSilent`: the node sent nothing for too long, so the next watch should use another node. */
+  /**
+   * Ends the watch. `isSilent` means that the node sent nothing for too long, so the next watch should use another
+   * node.
+   */
   end(isSilent?: boolean): void
 }

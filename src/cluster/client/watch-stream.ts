@@ -14,7 +14,7 @@ import type { OpenWatch } from './transport.ts'
 export interface WatchEvents {
   /** A node has accepted the watch, starting at this position. */
   ready(position: CursorPosition): void
-  /** `take` has a batch, or `position` has advanced. */
+  /** Called when a batch of changes is available from `take`, or when the stream's `position` has advanced. */
   received(): void
   /** The watch has ended permanently. Batches that were already received can still be taken. */
   ended(error: DureError): void
@@ -34,15 +34,15 @@ const OPENING_TIMEOUT: Backoff = { firstMs: 1_000, maxMs: SILENCE_MS_MAX }
 const GAP_MS_MAX = 500
 const HELD_MESSAGES_MAX = 256
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1_000, jitter: 'equal' }
-/** How long a new watch retries while nodes refuse it as `overloaded`. */
+/** How long a new watch keeps retrying while nodes refuse it as `overloaded`. */
 const OVERLOADED_OPENING_MS = 4_000
 /**
- * The corresponding limit for a watch that resumes. It is longer, because a node may still count the watches of a broken
- * connection.
+ * How long a watch that is resuming keeps retrying while nodes refuse it as `overloaded`. It is longer than for a new
+ * watch, because a node may still count the watches of a broken connection toward its limit.
  */
 const OVERLOADED_RESUMING_MS = 30_000
 
-/** One watch on one node: one part of a stream. */
+/** A watch that is open on one node. A `WatchStream` opens a new subscription each time it reconnects. */
 interface Subscription {
   readonly openedMs: number
   watch: OpenWatch | undefined
@@ -53,14 +53,14 @@ interface Subscription {
   gapSinceMs: number | undefined
   /** Bytes of changes that the consumer has taken. */
   taken: number
-  /** The value of `taken` when the window was last advanced. */
+  /** The value of `taken` when the client last extended the node's flow-control window. */
   granted: number
 }
 
 /**
- * A callback-based stream of the changes in a range. It opens a watch on one node. If that watch ends, breaks
- * or falls silent, it resumes on any node from the last *received* position, so no network fault causes a gap
- * or a duplicate. A node sends at most one window ahead of the consumer.
+ * A callback-based stream of the changes in a range. It opens a watch on one node. If that watch ends, breaks or falls
+ * silent, it resumes on any node from the last *received* position, so no network fault causes a gap or a duplicate.
+ * Flow control limits how many bytes a node may send ahead of the consumer.
  */
 export class WatchStream {
   readonly #dependencies: CallDependencies
@@ -71,7 +71,7 @@ export class WatchStream {
   readonly #received: { batch: ChangeBatch; isCopy: boolean; readonly subscription: Subscription }[] = []
   #receivedBytes = 0
   #subscription: Subscription | undefined
-  /** The current subscription's watchdog, or the delay before the next subscription. */
+  /** The timer that detects a silent subscription, or, between subscriptions, the backoff before the next one opens. */
   #timer: Timer | undefined
   #failures = 0
   #overloadedSinceMs: number | undefined
@@ -182,8 +182,8 @@ export class WatchStream {
   }
 
   /**
-   * Whether the buffer has room for more changes. Batches from earlier subscriptions count too, so a stalled consumer
-   * holds at most one and a half windows.
+   * Whether the buffer of unconsumed changes is at most half of the flow-control window. Batches from earlier
+   * subscriptions count too, so a stalled consumer holds at most one and a half windows.
    */
   get #hasRoom(): boolean {
     return 2 * this.#receivedBytes <= this.#windowBytes
@@ -193,7 +193,7 @@ export class WatchStream {
     if (subscription !== this.#subscription) return
     subscription.heardMs = this.#nowMs()
     this.#overloadedSinceMs = undefined
-    // A duplicate, or a message that arrived too late to matter.
+    // Ignore a message whose sequence number has already been processed.
     if (sequence < subscription.next) return
     if (sequence > subscription.next) {
       subscription.early.set(sequence, batch)
@@ -225,8 +225,8 @@ export class WatchStream {
   }
 
   /**
-   * Copies the batches that were not taken immediately, so that a slow consumer retains only its window and
-   * not the larger messages behind it.
+   * Copies the batches that the consumer did not take immediately. They are views into larger network messages, which a
+   * slow consumer would otherwise keep in memory.
    */
   #detachBatches(): void {
     for (let i = this.#received.length - 1; i >= 0; i--) {
@@ -256,7 +256,8 @@ export class WatchStream {
       this.#received.push({ batch, isCopy: false, subscription })
       this.#receivedBytes += batch.sizeBytes
     } else if (subscription.granted > 0) {
-      // The last window update may have been lost, in which case the node is waiting for it.
+      // Send the flow-control limit again: the last update may have been lost, in which case the node is waiting for
+      // it.
       this.#allow(subscription)
     }
   }
@@ -267,7 +268,7 @@ export class WatchStream {
 
   #subscriptionEnded(subscription: Subscription, reason: ErrorResponse): void {
     if (subscription !== this.#subscription) return
-    // The node has already ended the watch.
+    // The node has already ended the watch, so drop the handle instead of sending a request to end it.
     subscription.watch = undefined
     if (reason.code === 'overloaded') return this.#overloaded(subscription, reason)
     if (reason.retryable) return this.#resumeElsewhere(subscription, false, reason.retryAfterMs)
@@ -275,7 +276,10 @@ export class WatchStream {
     this.#fail(new DureError(code, message, { outcome }))
   }
 
-  /** Retries for a limited time, so that a limit that does not go away reaches the caller. */
+  /**
+   * Handles a node's refusal of the watch as `overloaded`: retries for a limited time, and then reports the error, so
+   * that the caller learns of a lasting overload.
+   */
   #overloaded(subscription: Subscription, reason: ErrorResponse): void {
     this.#overloadedSinceMs ??= this.#nowMs()
     const refusedMs = this.#nowMs() - this.#overloadedSinceMs
@@ -286,7 +290,10 @@ export class WatchStream {
     else this.#fail(errorOf({ ...reason, retryable: true }))
   }
 
-  /** Schedules the next check for the earlier of the silence timeout and the gap timeout. */
+  /**
+   * Schedules the next liveness check, for when the node will have been silent for too long or a missing message will
+   * be overdue, whichever is earlier.
+   */
   #checkLiveness(subscription: Subscription): void {
     this.#timer?.cancel()
     const isOpening = subscription.next === 1 && subscription.early.size === 0

@@ -41,18 +41,25 @@ export function cellJson(cell: string, type: CellType, format: NumberFormat): st
   }
 }
 
-/** Sign, integer part, fraction and exponent. Thousands separators are accepted only if the decimal mark is named. */
+/**
+ * Patterns for a number in a CSV cell, which capture its sign, integer part, fraction and exponent. Thousands
+ * separators are accepted only if the user specified the decimal mark.
+ */
 const NUMBER_PATTERNS = {
   plain: /^([+-]?)(\d*)(?:\.(\d+))?(e[+-]?\d+)?$/i,
   point: /^([+-]?)(\d*|[1-9]\d{0,2}(?:[,'’\s]\d{3})+)(?:\.(\d+))?(e[+-]?\d+)?$/i,
   comma: /^([+-]?)(\d*|[1-9]\d{0,2}(?:[.'’\s]\d{3})+)(?:,(\d+))?(e[+-]?\d+)?$/i,
 }
 
-/** Works on the digits and never parses them, so that long numbers are not rounded. */
+/**
+ * Converts a numeric CSV cell to JSON text. It rearranges the digits as a string and never parses them, so that long
+ * numbers are not rounded.
+ */
 function numberJson(cell: string, { decimal, separator }: NumberFormat): string {
   const text = cell.replace(/^\u2212/, '-')
   const askDecimal = 'add --decimal point or --decimal comma'
-  // Spreadsheets write semicolons where the comma is the decimal mark, and a point there separates thousands.
+  // Spreadsheets separate cells with semicolons in locales whose decimal mark is the comma. In such a file `1.234` may
+  // mean 1234, so it is rejected as ambiguous.
   if (decimal === undefined && separator === ';' && /^[+-]?[1-9]\d{0,2}\.\d{3}$/.test(text))
     refuse(`is ambiguous, because its point may separate thousands: ${askDecimal}`)
   const [, sign, grouped = '', fraction, exponent = ''] = NUMBER_PATTERNS[decimal ?? 'plain'].exec(text) ?? []

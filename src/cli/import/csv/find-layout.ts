@@ -30,7 +30,7 @@ const ROWS_MAX = 1_000
  */
 export async function findLayout(beginning: Uint8Array, source: TableSource): Promise<Layout | undefined> {
   const { name, columns, headerLine, literalQuotes } = source
-  // Excel's way to name the separator, on the first line.
+  // Excel's convention: a first line such as `sep=;` declares the cell separator.
   const declared = /^"?sep=(.)"?[,;\t ]*[\r\n]/i.exec(
     new TextDecoder().decode(beginning.subarray(0, 256)),
   )?.[1]
@@ -70,7 +70,8 @@ export async function findLayout(beginning: Uint8Array, source: TableSource): Pr
       headerLine: firstLine - 1,
       titleRows: 0,
     }
-  // A title such as "name,Sales report" can contain the key's field too.
+  // Look for a later row that could also be the header. The first match may only be a title line, such as "name,Sales
+  // report", that happens to contain the key column's name.
   const isCandidate = (other: Row): boolean =>
     other.line > row.line && isHeader(other, source, exact.length > 0)
   const rival =
@@ -107,7 +108,10 @@ async function read(
   }
 }
 
-/** With `--columns`, the names cannot be compared, so a row matches if it has as many cells. */
+/**
+ * Whether a row could be the header, which it is if it contains every field of `--key`. With `--columns`, the user's
+ * names replace those in the file, so the row only needs the same number of cells.
+ */
 function isHeader({ cells }: Row, { columns, keyFields }: TableSource, matchCase: boolean): boolean {
   if (columns !== undefined) return cells.length === columns.length && keyFields !== undefined
   const names = cells.map((cell) => columnName(unquoted(cell)))
@@ -117,7 +121,10 @@ function isHeader({ cells }: Row, { columns, keyFields }: TableSource, matchCase
 export const repeatsHeader = ({ cells }: Row, header: readonly string[]): boolean =>
   header.every((cell, at) => cell.trim() === cells[at]?.trim())
 
-/** The positions of the columns that a flag names. Case matters only if a column matches exactly, or with `matchCase`. */
+/**
+ * Returns the indexes of the columns whose name is `given`. The comparison ignores case, unless some column matches
+ * exactly or `matchCase` is set.
+ */
 export function columnsNamed(names: readonly string[], given: string, matchCase = false): number[] {
   const wanted = columnName(given)
   const isExact = matchCase || names.includes(wanted)
@@ -126,15 +133,18 @@ export function columnsNamed(names: readonly string[], given: string, matchCase 
   )
 }
 
-/** A header cell without padding, and with composed accents, as a keyboard types them. */
+/** Trims a header cell and normalizes it to Unicode NFC, so that it equals the name as typed on a keyboard. */
 export const columnName = (cell: string): string => cell.trim().normalize()
 
-/** The parser does not recognize a quotation mark that follows padding. */
+/** Removes the quotes around a cell that starts with spaces, because the CSV parser leaves them in place. */
 const unquoted = (cell: string): string => cell.replace(/^ +"(.*)"$/, '$1')
 
 const width = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
 
-/** Prefers the key column of `dure export`, which gets leading underscores if a field has its name. */
+/**
+ * Chooses the column to suggest for `--key`: the key column written by `dure export` (`key`, with leading underscores
+ * if a field has that name), else a column named `id`, else the first column.
+ */
 function likelyKey(header: readonly string[]): string {
   const names = header.map((cell) => columnName(unquoted(cell))).filter((name) => name !== '')
   const preferred = /^_*key$/.test(names[0] ?? '') ? undefined : names.find((name) => /^id$/i.test(name))

@@ -47,7 +47,7 @@ export async function* readRows(
     // Rows are collected here, because a stream discards its buffered rows when it fails.
     on_record: (row) => void parsed.push(row as unknown as (typeof parsed)[number]),
   })
-  // The callbacks of `write` and `end` receive the same error.
+  // Ignore the `error` event, because the callbacks of `write` and `end` receive the same error.
   parser.on('error', () => {})
   const isUtf8SoFar = utf8Validator()
   let line = 1
@@ -55,7 +55,7 @@ export async function* readRows(
     throw new DureError('invalid', `line ${line} of ${name} ${problem}`)
   }
 
-  /** Parses a slice, or ends the input. */
+  /** Feeds a slice of the file to the CSV parser and yields the completed rows. No slice means end of input. */
   async function* rowsOf(slice?: Uint8Array): AsyncGenerator<Row> {
     const isUtf8 = isUtf8SoFar(slice)
     const error = await new Promise<unknown>((resolve) =>
@@ -65,7 +65,7 @@ export async function* readRows(
       if (!isUtf8 && raw.includes('\ufffd')) refuse(`is not UTF-8 text: ${ENCODING_ADVICE}`)
       if (!literalQuotes && cells.some((cell) => isMisquoted(cell, raw)))
         refuse(`has a quoted cell with text after its closing quotation mark: ${QUOTE_ADVICE}`)
-      // Some DOS programs end a file with Ctrl-Z.
+      // Skip blank rows, including a row with only the Ctrl-Z character with which some DOS programs end a file.
       if (cells.some((cell) => cell.trim() !== '' && cell !== '\x1a')) yield { cells, line }
       for (const cell of cells) line += cell.match(/\r\n|\r|\n/g)?.length ?? 0
       line++

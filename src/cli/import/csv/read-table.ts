@@ -15,7 +15,7 @@ interface Column {
   readonly keyFields: readonly string[]
 }
 
-/** The header must be within this many bytes. */
+/** The number of bytes at the start of the file that are searched for the header row. */
 const BEGINNING_BYTES = 256 << 10
 
 /**
@@ -57,7 +57,7 @@ export async function* readTable(
       unnamed.delete(column)
     }
     if (formula === undefined) {
-      // Some programs write `="007"` so that a spreadsheet keeps the zeros.
+      // Detect cells such as `="007"`, a formula that some programs write so that a spreadsheet keeps leading zeros.
       formula = row.cells.find((cell) => /^=".*"$/.test(cell))
       if (formula !== undefined)
         warn(
@@ -137,7 +137,8 @@ function toRecord(
   columns: readonly Column[],
   source: TableSource,
 ): FileRecord {
-  // The key is built from the text of the cells, whatever their type. A column may be named `__proto__`.
+  // `record` is used to build the key, so it holds each cell as text, whatever the column's type. It has no prototype,
+  // because a column may be named `__proto__`.
   const record: Record<string, string> = Object.create(null)
   const members: string[] = []
   for (const [at, { name, type, isUnnamed, keyFields }] of columns.entries()) {

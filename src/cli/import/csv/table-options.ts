@@ -7,7 +7,7 @@ export interface TableOptions {
   readonly decimal?: 'point' | 'comma' | undefined
   readonly separator?: string | undefined
   readonly headerLine?: number | undefined
-  /** The file has no header, or with `headerLine`, these names replace it. */
+  /** Column names for a file that has no header row. If `headerLine` is also set, they replace the header's names. */
   readonly columns?: readonly string[] | undefined
   readonly allowShortRows?: boolean | undefined
   readonly literalQuotes?: boolean | undefined
@@ -16,7 +16,7 @@ export interface TableOptions {
 export interface TableSource extends TableOptions {
   /** Names the input in messages. */
   readonly name: string
-  /** The fields of `--key`, which identify the header. */
+  /** The field names in the `--key` template. The header is the first row that contains all of them. */
   readonly keyFields: readonly string[] | undefined
   readonly warn: (message: string) => void
 }

@@ -54,7 +54,7 @@ export class LiveLine {
     if (type === 'ok') this.#acknowledged++
   }
 
-  /** Truncated to the width of the terminal. */
+  /** Returns the progress line, truncated to the width of the terminal. */
   text(columns: number): string {
     const tookMs = this.#nowMs() - this.#beganMs
     const time =

@@ -16,7 +16,7 @@ import { wrap } from '../../output/wrap.ts'
 
 const COLUMNS = 80
 const INDENT = '  '
-/** The width of `invalid` plus two spaces. */
+/** The width of the verdict column: the longest verdict, `invalid`, plus two spaces. */
 const VERDICT_WIDTH = 9
 
 export const tones: Readonly<Record<Verdict, Tone>> = { valid: 'good', invalid: 'bad', unknown: 'warn' }

@@ -33,8 +33,8 @@ import { rangeKeptChangingError } from './snapshot-scan.ts'
 
 const TIMEOUT_MS = 5_000
 /**
- * Timeout for the cleanup after the outcome is known. If this client cannot finish it, other clients or nodes
- * do.
+ * Timeout for cleaning up a transaction's locks and record once its outcome is known. If this client does not finish
+ * the cleanup, other clients or nodes do.
  */
 const FINISH_MS_MAX = 5_000
 const PAUSE_MS_MAX = 50
@@ -44,7 +44,10 @@ const PAUSE_MS_MAX = 50
  */
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
-/** A transaction together with the secret that only its client knows. */
+/**
+ * Identifies a transaction that this client runs. The transaction's id is a hash of `secret`, which proves ownership to
+ * the nodes.
+ */
 interface OwnTransaction extends TransactionRef {
   readonly secret: string
 }
@@ -80,8 +83,9 @@ type Held =
   | { readonly kind: 'lost' }
 
 /**
- * Commits across several groups with an optimistic two-phase commit. The decision is one ordinary commit in
- * one of the groups, called the home. See DESIGN.md.
+ * Commits a transaction across several Raft groups with an optimistic two-phase commit. One group, called the home,
+ * stores the commit decision as an ordinary commit; the keys in the other groups are locked with write intents first.
+ * See DESIGN.md.
  */
 export class CrossPartitionCommit {
   readonly #runtime: Runtime
@@ -141,8 +145,9 @@ export class CrossPartitionCommit {
     while (plainLevel(options) !== 'eventual') {
       const now = await readAll()
       if (now.every(({ version }, i) => version === before[i]!.version)) {
-        // A key with the same version in two reads did not change in between. A key that is absent in both
-        // may have existed in between.
+        // If every key exists and has the same version in both reads, none changed in between, so the result is a
+        // snapshot. A key that is absent in both reads may have existed in between, so that case needs a validating
+        // commit.
         if (now.every(({ exists }) => exists)) return now
         const comparisons = now.map(({ version }, i) => ({ key: keys[i]!, version }))
         const { committed } = await this.run(
@@ -183,7 +188,10 @@ export class CrossPartitionCommit {
     return this.#decide(place, home, others, transaction, existed, call)
   }
 
-  /** Writes intents on all keys of a part, if they are unchanged since they were read. */
+  /**
+   * The prepare phase in one Raft group: locks the transaction's keys there with write intents, provided that they have
+   * not changed since they were read.
+   */
   async #hold(place: OwnTransaction, part: Part, call: () => CallOptions): Promise<Held> {
     const store = this.#storeOf(part.group)
     const given = part.comparisons.map(({ item }) => item)
@@ -270,12 +278,12 @@ export class CrossPartitionCommit {
     } catch (error) {
       const held = lockedKeyIn(error)
       const isUnknown = error instanceof DureError && error.outcome === 'unknown'
-      // The abort request makes the outcome final, even if messages were lost: the transaction has committed
-      // or never will.
+      // The commit decision failed, but may have been applied. Request an abort, which makes the outcome final even if
+      // messages were lost: the response says that the transaction has committed, or else it never will.
       const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })
       if (isCommitted !== true) {
-        // If the home does not respond, the transaction may have committed. Leave the intents for a later
-        // reader to resolve.
+        // Release the locks only if the transaction certainly did not commit. If the group that stores the decision
+        // does not respond, it may have committed, so leave the write intents for a later reader to resolve.
         if (isCommitted === false || !isUnknown) this.#release(place, others)
         if (held !== undefined) {
           await this.#resolver.free(home.group, held, call())
@@ -289,8 +297,8 @@ export class CrossPartitionCommit {
       if (result.found.at(-1) !== absent) return { kind: 'lost' }
       const found = result.found.slice(0, -3)
       const isStale = found.some((version, i) => version !== home.comparisons[i]!.item.version)
-      // No compared key has changed, so either an older transaction aborted this one or a compared range
-      // changed.
+      // The commit was refused although no compared key has changed. So either an older transaction aborted this one,
+      // or a compared range changed. Without ranges it must be the former, so retry.
       if (!isStale && home.ranges.length === 0) return { kind: 'lost' }
       return { kind: 'done', result: { committed: false, found: allFound(transaction, home, found) } }
     }
@@ -314,7 +322,10 @@ export class CrossPartitionCommit {
     this.#release(place, others)
   }
 
-  /** Returns undefined if no node completed the request in time. */
+  /**
+   * Asks a node to abort the transaction, or to apply its committed writes (`finish`). Returns undefined if no node
+   * completed the request in time.
+   */
   #ask(
     kind: 'abort' | 'finish',
     { home, secret }: OwnTransaction,
@@ -345,8 +356,9 @@ const proofOf = ({ secret }: OwnTransaction): Comparison => ({
 })
 
 /**
- * Splits a transaction by group, with the home first. Throws `unsupported` if another group would have to do
- * what only the home can.
+ * Splits a transaction into one part per Raft group. The first part is the home, the group that stores the commit
+ * decision. Throws `unsupported` if another part needs a feature that only the home has, such as a range comparison or
+ * an append.
  */
 function partsOf(
   { comparisons = [], operations, ranges = [], idempotencyKey }: Transaction,
@@ -376,8 +388,8 @@ function partsOf(
       throw notOver('a list', 'list only keys of one partition; --by keeps related keys together')
     partOf(groups[0]!).ranges.push(range)
   }
-  // If the system group takes part, it is always the home, so it never holds intents. This matters because
-  // clients that predate partitions use it.
+  // If the system group takes part, it is always the home (the group that stores the commit decision), so its keys are
+  // never locked with write intents. Clients that predate partitions use that group, and do not understand intents.
   const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
   for (const part of inOrder.slice(1)) {
     if (part.ranges.length > 0) throw notOver('lists in two partitions', 'list in one partition only')
@@ -420,8 +432,8 @@ const keysOf = (part: Pick<Part, 'comparisons' | 'operations'>): readonly string
   uniqueKeys(part).map(characters)
 
 /**
- * The result of a failed hold phase: either a compared key changed, or the attempt lost a conflict and is
- * retried.
+ * The result of an attempt that could not lock all its keys: either a compared key has changed, or the attempt lost a
+ * conflict with another transaction and is retried.
  */
 function notHeld(others: readonly Part[], held: readonly Held[], transaction: Transaction): Attempt {
   const at = held.findIndex(({ kind }) => kind === 'stale')
@@ -433,7 +445,10 @@ function notHeld(others: readonly Part[], held: readonly Held[], transaction: Tr
   }
 }
 
-/** The versions found, in comparison order. Comparisons of other parts report their expected version. */
+/**
+ * Returns the version found for each of the transaction's comparisons, in order. Only one group's versions were
+ * observed; comparisons in the other groups report their expected version.
+ */
 function allFound(
   { comparisons = [] }: Transaction,
   part: Part,
@@ -444,7 +459,10 @@ function allFound(
   return all
 }
 
-/** The transaction was aborted before its decision, so it certainly did not commit. */
+/**
+ * Changes an error's outcome from `unknown` to `failed`, for a transaction that was aborted before its commit decision
+ * and so certainly did not commit.
+ */
 function asFailed(error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'failed') return error
   const { code, message, retryable } = error

@@ -8,8 +8,8 @@ import type { GroupStore } from '../group-store.ts'
 const RETRY_INTERVAL_MS = 10
 
 /**
- * Handles an intent that a read or commit finds, by asking a node to resolve its transaction
- * (`node/replication/partitions/transaction-resolver.ts`).
+ * Handles a write intent (a cross-partition transaction's lock on a key) that a read or commit runs into, by asking a
+ * node to resolve that transaction (`node/replication/partitions/transaction-resolver.ts`).
  */
 export class IntentResolver {
   readonly #runtime: Runtime
@@ -34,7 +34,10 @@ export class IntentResolver {
     return (await Promise.all(asked)).includes(true)
   }
 
-  /** Resolves when a held key may be free, or the call times out. The caller must hold no keys itself. */
+  /**
+   * Waits until a key that a cross-partition transaction has locked may be free, or until the call times out. To avoid
+   * deadlock, the caller must not hold locks on any keys.
+   */
   async free(group: GroupId, key: Uint8Array, options: CallOptions): Promise<void> {
     const { clock, random } = this.#runtime
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? 0)

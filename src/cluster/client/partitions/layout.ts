@@ -22,7 +22,7 @@ const all = prefixRange(partitionsKey(''))
 
 /** The desired placement of all partitions, read from one snapshot. */
 export interface Layout {
-  /** The maps after all planned splits. */
+  /** The partition maps as they will be after all planned splits. */
   readonly maps: Maps
   readonly stored: Maps
   readonly drained: readonly NodeId[]
@@ -55,9 +55,9 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
 }
 
 /**
- * Writes the row that `decide` returns if the whole layout is unchanged since it was read, and otherwise
- * retries. Two operators therefore never assign the same id or undo each other's change. Throws the errors of
- * `decide`, and `unavailable` if concurrent changes keep conflicting.
+ * Changes the partition layout with optimistic concurrency: reads it, calls `decide`, and writes the returned row only
+ * if the layout is still unchanged; otherwise it retries. Two operators therefore never assign the same partition id or
+ * undo each other's change. Throws the errors of `decide`, and `unavailable` if concurrent changes keep conflicting.
  */
 export async function changeLayout<Result>(
   store: KeyValueStore,

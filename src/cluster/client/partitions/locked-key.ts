@@ -1,8 +1,8 @@
 import { DureError } from '../../../foundation/errors.ts'
 
 /**
- * The `cause` of the error for a commit that a partition refused because a cross-partition transaction holds
- * the key.
+ * The `cause` of the error for a commit that a partition refused because a cross-partition transaction has locked one
+ * of its keys.
  */
 class LockedKey {
   readonly key: Uint8Array
@@ -19,6 +19,6 @@ export const keyLockedError = (key: Uint8Array): DureError =>
     { retryable: true, cause: new LockedKey(key) },
   )
 
-/** The held key that caused the error; undefined for any other error. */
+/** Returns the key if a commit failed because a cross-partition transaction has locked it; otherwise undefined. */
 export const lockedKeyIn = (error: unknown): Uint8Array | undefined =>
   error instanceof DureError && error.cause instanceof LockedKey ? error.cause.key : undefined

@@ -1,6 +1,6 @@
 /**
- * The cluster whose partition placement is changed. Each change is one commit; the nodes then move the data
- * (`node/replication/partitions/replica-reconciler.ts`).
+ * Functions that change which nodes hold a cluster's partitions. Each change is one commit; the nodes then move the
+ * data (`node/replication/partitions/replica-reconciler.ts`).
  */
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
@@ -56,7 +56,10 @@ export function placeKeys(
   return changeLayout(store, decide, call)
 }
 
-/** A drained node leads no partition, and keeps replicas only while there are too few other nodes. */
+/**
+ * Marks a node as drained, or clears the mark. A drained node leads no partition, and keeps replicas only while there
+ * are too few other nodes.
+ */
 export function setDrained(
   { store, voters, call }: Cluster,
   node: NodeId,
@@ -91,7 +94,7 @@ export const movesOf = ({ maps, drained }: Layout, voters: readonly NodeId[]): I
     voters.filter((node) => !drained.includes(node)),
   )
 
-/** Starts the first planned move. Returns undefined if the cluster is balanced. */
+/** Starts the first partition move of the rebalancing plan. Returns undefined if the cluster is balanced. */
 export function beginNextMove({ store, voters, call }: Cluster): Promise<Move | undefined> {
   const decide = (layout: Layout) => {
     const [move] = movesOf(layout, voters)

@@ -1,6 +1,6 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** The renewal interval. A node releases a snapshot that has been unused for 30 seconds. */
+/** How often a scan renews its open snapshots. A node releases a snapshot that has been unused for 30 seconds. */
 const RENEW_EVERY_MS = 10_000
 
 /**
@@ -17,15 +17,15 @@ export class OpenViews {
     this.#renewedMs = clock.monotonicMs()
   }
 
-  /** Returns a function that removes the snapshot from the set. */
+  /** Registers the function that renews one snapshot. Returns a function that unregisters it. */
   add(renew: () => void): () => void {
     this.#renewals.add(renew)
     return () => void this.#renewals.delete(renew)
   }
 
   /**
-   * Called for each row that the reader takes. There is no timer, so the snapshots of an abandoned scan
-   * expire.
+   * Renews all of the scan's snapshots if the renewal interval has passed. It is called for each row that the reader
+   * consumes, and not by a timer, so that the snapshots of an abandoned scan expire.
    */
   renewWhenDue(): void {
     const nowMs = this.#clock.monotonicMs()

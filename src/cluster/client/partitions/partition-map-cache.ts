@@ -48,12 +48,12 @@ export class PartitionMapCache {
   }
 
   /**
-   * Refreshes the maps if necessary, and returns whether they changed since `revision`. If so, a stale map
-   * may have caused the refusal.
+   * Refreshes the partition maps if necessary, and returns whether they have changed since `revision`. It is called
+   * after a node has refused a request: if the maps changed, the request may have been routed with a stale map.
    */
   async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
-    // A refresh that is already in flight may have read the maps before the refusal, so start another one if
-    // it finds no change.
+    // Wait for a refresh that is already in flight. It may have read the partition maps before the node refused the
+    // request, so if it finds no change, another refresh is started below.
     if (revision === this.#revision && this.#refreshing !== undefined) await this.#refreshing
     if (revision !== this.#revision) return true
     this.#refreshing ??= this.#ask({ signal, timeoutMs }).finally(() => {

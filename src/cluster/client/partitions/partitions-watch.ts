@@ -18,14 +18,17 @@ export interface PartitionsWatchDependencies {
   readonly open: (group: GroupId, from: Cursor | undefined) => PartitionWatch
 }
 
-/** `count` is the number of changes that the watch has delivered. */
+/** A watch on one partition, with `count`, the number of changes that it has delivered. */
 type PartitionWatch = Watch & { readonly count: number }
 
 /** The watch of one partition. */
 interface Part {
   readonly group: GroupId
   readonly watch: PartitionWatch
-  /** The number of its changes delivered to the consumer, and the position after the last one. */
+  /**
+   * `shown` counts this partition's changes that the consumer has received, and `after` is the cursor after the last
+   * one.
+   */
   shown: number
   after: Cursor | undefined
 }
@@ -70,7 +73,7 @@ export class PartitionsWatch implements Watch {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
-    // A caller that does not await `ready` gets the same error from the iterator.
+    // Avoid an unhandled rejection. A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
     for (const [group, position] of startsOf(dependencies.partitions(), from)) this.#begin(group, position)
   }
@@ -138,7 +141,7 @@ export class PartitionsWatch implements Watch {
     }
   }
 
-  /** Continues in the partition's children. Returns false if it has none. */
+  /** After a partition has been split, continues the watch in its child partitions. Returns false if it has none. */
   async #succeed(part: Part): Promise<boolean> {
     const found = (): ReadonlySet<GroupId> => nextAfter(part.group, this.#dependencies.partitions())
     try {
@@ -185,7 +188,10 @@ export class PartitionsWatch implements Watch {
     }
   }
 
-  /** Throws the error once and then reports `done`, as a generator does. */
+  /**
+   * Completes the pending `next()` calls after the watch has ended: throws the watch's error once and then reports
+   * `done`, as a generator does.
+   */
   #serveEnd(): void {
     for (const { resolve, reject } of this.#waiting.splice(0)) {
       const error = this.#end?.error
@@ -217,7 +223,10 @@ export function beginningOf(partitions: readonly Partition[], history: number): 
   return cursorFromText([...first].map((group) => cursorOf(position, group)).join(BETWEEN))
 }
 
-/** The start position of each partition, or of the ancestor that it was split from. */
+/**
+ * Returns the position at which a watch starts in each partition. If the cursor predates a split, the watch starts in
+ * the ancestor partition instead.
+ */
 function startsOf(
   partitions: readonly Partition[],
   from: Cursor | undefined,

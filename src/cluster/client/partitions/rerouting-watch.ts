@@ -3,9 +3,15 @@ import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 
 export interface ReroutingWatchDependencies {
   readonly found: Promise<Watch>
-  /** Closed immediately if this watch is closed, which also settles `found`. */
+  /**
+   * The watch that is tried first. Closing the `ReroutingWatch` closes it immediately, which also makes the promise
+   * `found` resolve or reject.
+   */
   readonly first?: Watch
-  /** Returns the watch that continues after an error of the first one, or undefined if there is none. */
+  /**
+   * Given the error that ended the first watch, returns the watch that continues from it, or undefined if there is
+   * none.
+   */
   readonly next?: (error: unknown) => Promise<Watch | undefined>
 }
 
@@ -19,7 +25,7 @@ export class ReroutingWatch implements Watch {
   readonly #found: Promise<Watch>
   #watch: Watch | undefined
   #changes: AsyncIterator<Change, undefined> | undefined
-  /** Resolves to whether another watch takes over. */
+  /** Set after the current watch has failed. Resolves to whether another watch takes over from it. */
   #moving: Promise<boolean> | undefined
   #isClosed = false
 
@@ -27,7 +33,7 @@ export class ReroutingWatch implements Watch {
     this.#dependencies = dependencies
     this.#found = dependencies.found.then((watch) => this.#use(watch))
     this.ready = this.#found.then((watch) => watch.ready)
-    // A caller that does not await `ready` gets the same error from the iterator.
+    // Avoid an unhandled rejection. A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
   }
 
@@ -67,7 +73,8 @@ export class ReroutingWatch implements Watch {
     const result = this.#changes.next()
     if (next === undefined || this.#watch !== first) return result
     return result.then(
-      // With several pending `next` calls, one receives the error and the others receive `done`.
+      // When the underlying watch fails with several `next` calls pending, one receives the error and the others
+      // receive `done`. Such a `done` is not the end if another watch takes over.
       (given) => (given.done === true && this.#moving !== undefined ? this.#nextAfter(given) : given),
       async (error: unknown) => {
         this.#moving ??= this.#move(next(error))

@@ -5,7 +5,10 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { intentKey, type LockedKeys, type TransactionRef } from '../../../protocols/partitions/intent.ts'
 import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 
-/** Maximum keys held in one partition other than the home. Finishing takes two operations per key. */
+/**
+ * Maximum number of keys that a cross-partition transaction may lock in one partition (the partition that stores its
+ * commit decision needs no locks). Applying the writes takes two operations per key in one commit.
+ */
 export const HELD_MAX = 64
 const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
 
@@ -14,18 +17,18 @@ const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
  * Keys are strings with one character per byte.
  */
 export type ResolveRequest =
-  /** A read found this intent. Returns true if the key must be read again. */
+  /** Checks the transaction whose write intent a read found on the key. Returns true if the key must be read again. */
   | (AtKey & { readonly kind: 'read'; readonly place: TransactionRef; readonly version: Version })
   /**
-   * A commit needs the key; `writer` is the transaction that wants to write it. Returns true if the key may
-   * be free now.
+   * Tries to release another transaction's lock on a key that a commit is waiting for. `writer` identifies the waiting
+   * transaction if it writes the key. Returns true if the key may be free now.
    */
   | (AtKey & { readonly kind: 'free'; readonly writer?: TransactionRef })
-  /** Aborts the transaction unless it is decided. Returns true if it had committed. */
+  /** Aborts the transaction, unless its outcome is already decided. Returns true if it had committed. */
   | (ByOwner & { readonly kind: 'abort' })
-  /** The client knows that the transaction committed: applies its record, then removes the record. */
+  /** Applies the writes of a transaction that the client knows has committed, then removes its transaction record. */
   | (ByOwner & { readonly kind: 'finish' })
-  /** The client will never decide the transaction: removes its intents. */
+  /** Removes the write intents (locks) of a transaction that its client will never commit. */
   | (ByOwner & { readonly kind: 'drop'; readonly parts: readonly LockedKeys[] })
 
 interface AtKey {
@@ -39,8 +42,8 @@ interface ByOwner {
 }
 
 /**
- * Every reader of a held key sees the transaction's id, but only its client knows the secret that the id is
- * derived from.
+ * Derives a transaction's id by hashing its client's secret. Anyone who reads a locked key sees the id, but only the
+ * client knows the secret, so the secret proves ownership.
  */
 export const transactionIdOf = (secret: string): string => fingerprintOf(secret).slice(0, 32)
 

@@ -6,9 +6,9 @@ export const PAUSE_MS_MAX = 1_000
 export interface SnapshotReadRequest {
   readonly from: string
   readonly to: string
-  /** The `index` of an earlier response. */
+  /** The log index after which to look for changes to the range: the `index` of an earlier response. */
   readonly since?: number | undefined
-  /** A random id for each scan. */
+  /** A random id that identifies the scan that sends the request. */
   readonly reader: number
   /** How long writes to the range are paused for this reader, at most. 0 ends the pause. */
   readonly pauseMs: number

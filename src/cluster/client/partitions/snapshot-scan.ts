@@ -9,14 +9,15 @@ import { PAUSE_MS_MAX, type SnapshotReadResponse } from './snapshot-read-request
 
 const TIMEOUT_MS = 5_000
 /**
- * Total rows in the first pages of all partitions. These pages may be read several times, while writes are
- * paused.
+ * The total number of rows in a scan's first pages, divided among the partitions. It is limited, because these pages
+ * may be read several times while writes are paused.
  */
 const FIRST_ROWS = 2_000
 const PAUSE_MS_MIN = 100
 /**
- * The number of read attempts during one write pause: one may be invalidated by writes in flight, one by
- * decided transactions, one succeeds, and one is spare.
+ * A scan pauses writes to its range long enough for this many attempts to get a consistent snapshot. One attempt may be
+ * invalidated by writes that were in flight, one by transactions that had already committed, one succeeds, and one is
+ * spare.
  */
 const ATTEMPTS_PER_PAUSE = 4
 
@@ -64,7 +65,7 @@ async function openSnapshot(
         stores.map((store) => store.range(range, options, part)),
         reverse,
       )
-      // From its first page on, each partition is read from a view that does not change.
+      // Fetch the first page of every partition. That pins a snapshot in each, from which its later pages are read.
       const first = await rest.next()
       let isConsistent = false
       try {
@@ -81,7 +82,7 @@ async function openSnapshot(
       if (!wasPaused) snapshotReads = await poll()
     }
   } finally {
-    // Errors are ignored, because a pause that is not ended expires.
+    // End the write pause in every partition. Errors are ignored, because the pause also expires by itself.
     for (const store of pauseMs > 0 ? stores : [])
       void store.snapshotRead({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
   }

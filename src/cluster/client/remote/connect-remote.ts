@@ -35,7 +35,7 @@ export interface RemoteOptions {
 }
 
 /**
- * The key-value port of a running cluster, over TCP.
+ * Connects to a running cluster over TCP, and returns it as a key-value store.
  *
  * ```ts
  * await using store = await connectRemote({ addresses: ['127.0.0.1:7001', '127.0.0.1:7002'] })

@@ -9,10 +9,13 @@ import { errorResponse } from '../error-response.ts'
 import { isWriteRequest } from '../is-write-request.ts'
 import { RemoteWatches } from './remote-watches.ts'
 
-/** A user of the client's connections. There is one per group, because each group has its own leader. */
+/**
+ * A component that sends requests over the client's shared connections. There is one per Raft group, because each group
+ * has its own leader.
+ */
 export interface Requester {
   readonly group: GroupId
-  /** The endpoints whose connections it still needs. */
+  /** The nodes whose connections this requester still needs, and which must therefore stay open. */
   readonly endpoints: Iterable<Endpoint>
   /** Called for a retryable error, which may name the node to try next. */
   refused(from: Endpoint, response: ErrorResponse): void
@@ -28,7 +31,10 @@ interface Waiting {
   readonly requester: Requester
   readonly changes: boolean
   readonly deadlineMs: number
-  /** Cleared after it is called, because the map may retain a deleted entry for a long time (see `IndexedSet`). */
+  /**
+   * Receives the response. It is cleared after the call, because the map of pending requests may retain a deleted
+   * entry, and with it this closure, for a long time (see `IndexedSet`).
+   */
   done: (response: Response) => void
 }
 
@@ -40,10 +46,16 @@ interface Outbox {
 
 const isAnswered = (): void => {}
 
-/** The server responds at the deadline, so its response gets this much extra time to arrive. */
+/**
+ * How long the client waits beyond a request's deadline before it times out locally. A node may respond exactly at the
+ * deadline, and that response needs time to arrive.
+ */
 const GRACE_MS = 100
 const SWEEP_INTERVAL_MS = 25
-/** An outbox is flushed early when it reaches this size. */
+/**
+ * The requests buffered for one node are sent immediately, before the end of the event-loop iteration, once they reach
+ * this size.
+ */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 /**
@@ -55,14 +67,17 @@ export class Connections {
   readonly #runtime: Runtime
   readonly #lastProblem: () => DureError | undefined
   /**
-   * The last connection error, once a node has responded after it. It is remembered so that it is no longer reported.
+   * A connection error that is out of date, because a node has responded since. It is remembered so that later error
+   * messages do not cite it.
    */
   #oldProblem: DureError | undefined
   readonly #requesters = new Set<Requester>()
   readonly #endpoints = new Map<string, Endpoint>()
   readonly #waiting = new Map<number, Waiting>()
   readonly #outboxes = new Map<Endpoint, Outbox>()
-  /** Outboxes are reused, because creating one costs as much as sending a request. */
+  /**
+   * A pool of empty per-node request buffers. They are reused, because creating one costs as much as sending a request.
+   */
   readonly #emptyOutboxes: Outbox[] = []
   #lastId = 0
   #isFlushing = false

@@ -12,7 +12,9 @@ const FIND_LEADER_INTERVAL_MS = 2_000
 interface GroupTransportDependencies {
   readonly runtime: Runtime
   readonly connections: Connections
-  /** Shared by all groups, so that each can use the addresses that another discovers. */
+  /**
+   * The known node addresses. All Raft groups share the array, so that each can use the addresses that another learns.
+   */
   readonly addresses: string[]
   /** Sends every request to the first address, and returns that node's errors instead of trying another. */
   readonly isPinned: boolean
@@ -99,15 +101,18 @@ export class GroupTransport implements Transport, Requester {
     this.#current = (this.#current + 1) % this.#dependencies.addresses.length
   }
 
-  /** The next node either reports that the snapshot is gone or forwards the request to its holder. */
+  /**
+   * Forgets which snapshots a disconnected node held. Their next page request goes to another node, which either
+   * reports that the snapshot is gone or forwards the request to the node that holds it.
+   */
   disconnected(from: Endpoint): void {
     for (const [snapshot, holder] of this.#snapshots) if (holder === from) this.#snapshots.delete(snapshot)
     this.leave(from)
   }
 
   /**
-   * A follower forwards requests, which costs an extra hop. While there is traffic, the client periodically
-   * asks which node leads and switches to it.
+   * Periodically, while there is traffic, asks which node is the leader and switches to it. A follower would forward
+   * each request, which costs an extra hop.
    */
   #findLeaderWhenDue(): void {
     const { runtime, connections, isPinned } = this.#dependencies
@@ -140,6 +145,6 @@ export class GroupTransport implements Transport, Requester {
   }
 }
 
-/** Whether another page follows, or this page will be requested again. */
+/** Whether a paged read will send another request after this response: for the next page, or as a retry. */
 const isMoreToCome = (response: Response): boolean =>
   response.status === 'error' ? response.retryable : response.status === 'rows' && response.snapshot !== 0

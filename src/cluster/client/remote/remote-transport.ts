@@ -9,7 +9,7 @@ import { GroupTransport } from './group-transport.ts'
 export interface TransportOptions {
   /** Sends every request to the first address, whose node forwards what it cannot serve. */
   readonly pinned?: boolean
-  /** Defaults to the system group. */
+  /** The Raft group to send requests to (default: the system group). */
   readonly group?: number
   /** The latest reason why a connection was refused, such as a cluster id or version mismatch. */
   readonly lastProblem?: () => DureError | undefined

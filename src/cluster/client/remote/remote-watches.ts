@@ -66,12 +66,13 @@ export class RemoteWatches {
     for (const { id, sequence } of watches) {
       const watch = this.#open.get(id)
       if (watch?.endpoint === from) watch.received(sequence, batch)
-      // The node missed the end of this watch, so end it again. The node identifies watches by id alone.
+      // The node sent a message for a watch that is already closed, so it missed the close request; send it again. The
+      // group does not matter, because the node identifies watches by id alone.
       else this.#send(from, { type: 'watch', group: FIRST_GROUP, id, allowedBytes: 0 })
     }
   }
 
-  /** Returns false if the response does not belong to an open watch. */
+  /** Handles a node's response to a watch request. Returns false if the id does not belong to an open watch. */
   onResponse(from: Endpoint, id: number, response: Response): boolean {
     const watch = this.#open.get(id)
     if (watch?.endpoint !== from) return false
@@ -97,8 +98,8 @@ export class RemoteWatches {
     const told = new Set<GroupId>()
     for (const [id, watch] of this.#open) {
       if (watch.endpoint !== endpoint) continue
-      // Report the failure once per group. Each report advances to the next node, so a second one would skip
-      // a node.
+      // Report the node's failure only once per Raft group. Each report makes the group switch to the next node, so a
+      // second report would skip a node.
       if (!told.has(watch.group)) watch.failed(endpoint)
       told.add(watch.group)
       this.#open.delete(id)

@@ -13,7 +13,7 @@ export interface ScriptedWatch {
   wasSilent: boolean
 }
 
-/** Requests wait here until the test answers them. */
+/** A transport for tests, which holds each request until the test responds to it. */
 export class ScriptedTransport implements Transport {
   readonly waiting: {
     readonly request: Request

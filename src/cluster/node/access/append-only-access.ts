@@ -17,8 +17,8 @@ export interface LocalRows {
 const SEQUENCE = /^\+topic\0([^\0]+)\0$/
 
 /**
- * Whether an append only publishes events. One with a TTL, a lease, a wrong count or a malformed value would leave a gap in the topic, and
- * readers could not get past it.
+ * Whether an append is a plain publication of events, which is all that a publisher role allows. An append with a TTL,
+ * a lease, a wrong count or a malformed value would leave a gap in the topic that readers could not get past.
  */
 export const isEventAppend = ({ key, value, count, ttlMs, lease }: AppendOperation): boolean =>
   ttlMs === undefined && lease === undefined && SEQUENCE.test(text(key)) && eventIdsIn(value).length === count
@@ -47,9 +47,9 @@ const isHead = (head: unknown): head is [id: string, key: string, timeMs: number
   ['string', 'undefined'].includes(typeof head[4])
 
 /**
- * When a topic's idempotency key is reused, the client scans the topic for the position of the original
- * event. A publisher may not read the topic, so the node responds with the result of the original commit
- * instead. Returns undefined for any other request.
+ * Handles a publisher's retry with an idempotency key that was already used. The client would normally scan the topic
+ * for the position of the original event, but a publisher is not allowed to read the topic. So this returns the
+ * response of the original commit instead. Returns undefined for any other request.
  */
 export function replayPublication(
   rows: LocalRows,
@@ -68,7 +68,10 @@ export function replayPublication(
   return { status: 'command', result: { kind: 'committed', version, existed: [false, false], numbers } }
 }
 
-/** The sequence of the topic and the key of the marker, if the request is the commit of `StoredEventLog.appendOnce`. */
+/**
+ * Recognizes the commit that `StoredEventLog.appendOnce` sends to publish with an idempotency key. Returns the key of
+ * the topic's sequence and the key of the deduplication marker, or undefined for any other request.
+ */
 function publishedOnceTo(request: Request): { sequence: Uint8Array; markerKey: Uint8Array } | undefined {
   const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
   if (command?.kind !== 'commit' || command.ranges?.length) return undefined
@@ -107,7 +110,7 @@ function numberCommittedAt(
   if (row === undefined) return 0
   const ids = eventIdsIn(row.value)
   if (row.version !== version) return numberOfKey(row.key) - ids.length
-  // The row may hold a batch of events.
+  // A row may hold a batch of events, and its key has the number of the last one. Count back to the event with `id`.
   const index = id === undefined ? -1 : ids.lastIndexOf(id)
   return numberOfKey(row.key) - (index === -1 ? 0 : ids.length - 1 - index)
 }

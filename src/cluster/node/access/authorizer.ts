@@ -28,7 +28,10 @@ export const ADMINISTRATOR = 'an administrator'
 
 const PLUS = 0x2b
 
-/** How many entries this node may lag behind the node that opened a session. */
+/**
+ * The assumed maximum number of log entries by which this node lags behind the node that opened a session. A session's
+ * id is a log index, so an id further ahead than this is refused as made up.
+ */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
 export interface AuthorizerDependencies extends LocalRows {
@@ -81,8 +84,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns the request with its ids translated for the nodes, or the response that refuses it. Other users'
-   * sessions and leases appear not to exist (`user-id-cipher.ts`).
+   * Authorizes a user's request. Returns the request with the user's encrypted session and lease ids replaced by real
+   * ones, or the response that refuses it. Other users' sessions and leases appear not to exist (`user-id-cipher.ts`).
    */
   admit(caller: Caller, request: Request, group: GroupId): Request | Response {
     const isRenewal = request.kind === 'command' && isKeepLeases(request.command)
@@ -98,8 +101,8 @@ export class Authorizer {
     const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
     this.countBytes(caller, requestBytes(request))
-    // Refuse a session id that cannot have been issued yet. A group that accepts external sessions would
-    // otherwise start a session for a made-up id.
+    // Refuse a session id that cannot have been issued yet. Some groups accept sessions that were opened in another
+    // group's log, and would otherwise start a session for a made-up id.
     const isOpened = decrypted.session <= this.#dependencies.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
     return isOpened ? decrypted.request : { status: 'command', result: { kind: 'session-expired' } }
   }
@@ -111,8 +114,8 @@ export class Authorizer {
   }
 
   /**
-   * The identity to forward with an admitted request. Undefined while a member may run a release that cannot
-   * read it.
+   * The caller's identity to attach when an authorized request is forwarded to another node. Undefined as long as some
+   * member may run an older release that cannot parse it.
    */
   forwardedCaller(caller: Caller): ForwardedCaller | undefined {
     const { protocolVersion, appliedIndex } = this.#dependencies
@@ -132,7 +135,10 @@ export class Authorizer {
     return this.#refusalByRoles(user, requiredPermissions(request))
   }
 
-  /** Translates a response for the user and counts its bytes. `request` is the admitted request. */
+  /**
+   * Encrypts the session and lease ids in a response for the user, and counts the response's bytes against the user's
+   * limit. `request` is the request as `admit` returned it.
+   */
   mapResponse(caller: Caller, response: Response, request?: Request): Response {
     const user = this.#users.find(caller)
     if (user === undefined) return response
@@ -160,15 +166,15 @@ export class Authorizer {
     if (user !== undefined) this.#usage.move(caller.name, user.limits, bytes)
   }
 
-  /** How long until more bytes may be sent to the user. */
+  /** How long to wait before sending more data to the user, to stay within the user's byte rate limit. */
   waitMs(caller: Caller): number {
     const user = this.#users.find(caller)
     return user === undefined ? 0 : this.#usage.waitMs(caller.name, user.limits)
   }
 
   /**
-   * Counts a user's connection or watch until `release`, and ends it when the user is changed. Returns a
-   * refusal if it is not allowed.
+   * Registers a user's connection or watch, so that it counts against the user's limits until `release`, and is ended
+   * if the user's account changes. Returns a refusal if it is not allowed.
    */
   hold(caller: Caller, by: unknown, held: Held): ErrorResponse | undefined {
     const user = this.#users.find(caller)
@@ -238,8 +244,9 @@ export class Authorizer {
   }
 
   /**
-   * Whether the key is an internal bookkeeping row that this user may use. A user with any write access may
-   * use the results of its own transactions, and the fencing rows of processes whose random names it knows.
+   * Whether the key is an internal bookkeeping row that this user may use without a role for it. A user with any write
+   * access may use the stored results of their own idempotent transactions, and the fencing row of any worker process
+   * whose random name they know.
    */
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
@@ -254,8 +261,8 @@ export class Authorizer {
     switch (permission.kind) {
       case 'write':
         return (
-          // The bookkeeping exemption does not apply to the range of a claim, which may begin at a
-          // bookkeeping row and end anywhere.
+          // Bookkeeping rows (transaction results and fencing rows) may be written without a role for them. That
+          // exemption does not cover a claim's key range, which may begin at such a row and end anywhere.
           ((permission.to === undefined || permission.append !== undefined) &&
             this.#isBookkeeping(permission.key, user)) ||
           covers(roles, permission.key, permission.to, 'write') ||
@@ -319,12 +326,12 @@ const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+sess
 
 const isAdministrator = ({ roles }: KnownUser): boolean => roles.some((role) => role.administers)
 
-/** Rows that configure how the cluster serves its users. */
+/** Matches the keys of the rows that configure the cluster: users, keyspace settings and partition maps. */
 const SYSTEM_ROWS = /^\+(user|keyspace|partitions)\0/
 
 /**
- * Whether a command may write such a row. It searches the bytes without decoding them, because it runs for
- * every write of an administrator.
+ * Whether an encoded command may write a user, keyspace settings or a partition map, and so may need auditing. It
+ * searches the bytes without decoding them, because it runs for every write of an administrator.
  */
 function mentionsSystemRow(command: Uint8Array): boolean {
   if (command.length > SHORT_COMMAND_BYTES) {
@@ -349,7 +356,8 @@ function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
 
 function isAudited(permission: RequiredPermission): boolean {
   if (permission.kind === 'write') return permission.key[0] === PLUS && SYSTEM_ROWS.test(text(permission.key))
-  // The HTTP server audits backups and faults itself, with the route.
+  // Of the cluster operations, audit only member and keyspace changes here. The HTTP server audits backups and injected
+  // faults itself, and records the route.
   if (permission.kind === 'operate')
     return permission.operation === 'members' || permission.operation === 'keyspaces'
   return permission.kind === 'administer'
@@ -376,8 +384,8 @@ function describePermission(permission: RequiredPermission): string {
 function adviceFor(user: string, permission: RequiredPermission): string {
   const role = roleFor(permission)
   if (role === undefined) return 'dure role list shows the role of each block'
-  // A block often reads before it writes, so a refused read may only be the first problem. Also name the role
-  // for running the block.
+  // A building block (a queue, a lock and so on) often reads before it writes, so a refused read may only be the first
+  // problem. Also suggest the role that is needed to run the block.
   const toRun = role.includes('reader:+')
     ? `; running the block requires ${role.replace('reader:+queue/', 'worker:').replace('reader:', 'writer:')}`
     : ''
@@ -394,7 +402,8 @@ function roleFor(permission: RequiredPermission): string | undefined {
   const access = isPublishing ? 'append' : permission.kind === 'list' ? 'read' : permission.kind
   const role = missingRole('from' in permission ? permission.from : permission.key, access)
   if (role === undefined || /^[\w+:./-]+$/.test(role)) return role
-  // The name comes from the refused user, and an administrator may paste the command into a shell.
+  // Suggest the role only if all its characters are safe in a shell: it contains a name that the refused user chose,
+  // and an administrator may paste the suggested command.
   return /^[\p{L}\p{N} _+:./*,@=-]+$/u.test(role) ? `"${role}"` : undefined
 }
 

@@ -6,15 +6,15 @@ import type { ErrorResponse, Request, RequestEnvelope, Response } from '../../wi
 import type { Authorizer } from './authorizer.ts'
 
 /**
- * Anyone can invent a token, so a refused client is disconnected after this delay. Until then, its requests
- * receive the reason.
+ * The delay before a client whose connection was refused is disconnected. Until then, its requests are answered with
+ * the reason. It must not stay connected, because anyone can connect with an invented token.
  */
 const DISCONNECT_DELAY_MS = 3_000
 
 export interface ClientConnectionsDependencies {
   readonly runtime: Runtime
   readonly authorizer: Authorizer
-  /** Undefined for a client with unrestricted access. */
+  /** Identifies the user of a connection. Undefined for a client with unrestricted access. */
   readonly callerOf: (from: Endpoint) => Caller | undefined
   readonly watchesOf: (from: Endpoint) => number
   readonly disconnect: (from: Endpoint) => void
@@ -39,7 +39,10 @@ export class ClientConnections {
     })
   }
 
-  /** Returns the request with its ids translated for the nodes, or the response that refuses it. */
+  /**
+   * Authorizes a request from a connection. Returns the request with the user's encrypted session and lease ids
+   * replaced by real ones, or the response that refuses it.
+   */
   admit(from: Endpoint, { request, group, caller: passed }: RequestEnvelope): Request | Response {
     const { authorizer } = this.#dependencies
     if (from <= NODE_ID_MAX) return (passed && authorizer.refusalOfForwarded(passed, request)) ?? request
@@ -58,7 +61,7 @@ export class ClientConnections {
     return this.#known.get(from)
   }
 
-  /** Translates a response for the client's user. */
+  /** Encrypts the session and lease ids in a response, if the connection belongs to a restricted user. */
   mapResponse(from: Endpoint, response: Response, request: Request): Response {
     const caller = this.#known.get(from)
     return caller === undefined
@@ -93,7 +96,7 @@ export class ClientConnections {
     const refusal = authorizer.hold(caller, from, {
       isConnection: true,
       watches: () => watchesOf(from),
-      // The client reconnects, and its watches are authorized again.
+      // When the user's permissions change, disconnect. The client reconnects, and its watches are authorized again.
       end: () => disconnect(from),
     })
     if (refusal === undefined) this.#known.set(from, caller)

@@ -5,8 +5,8 @@ import { storedRow, userRowKey } from '../state-machine/row.ts'
 import { Authorizer } from './authorizer.ts'
 
 /**
- * Creates a node's authorizer. `system` holds the users, and opens the sessions of each group for which
- * `hasPrimary` is true.
+ * Creates a node's authorizer. `system` is the Raft group that stores the users. It also opens the client sessions of
+ * primary-backup groups, which `hasPrimary` identifies.
  */
 export const createAuthorizer = (
   runtime: Runtime,

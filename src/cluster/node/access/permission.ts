@@ -8,7 +8,7 @@ export type RequiredPermission =
   | {
       readonly kind: 'write'
       readonly key: Uint8Array
-      /** Set if every key up to this one may be written. */
+      /** If set, the request needs write permission for the whole range from `key` to this key. */
       readonly to?: Uint8Array | undefined
       /** Set for an append, which a publisher may be allowed without write access. */
       readonly append?: AppendOperation

@@ -62,7 +62,10 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
   }
 }
 
-/** Clearing needs the right to delete each key. Deleting also removes the settings, which is an operator's task. */
+/**
+ * The permissions needed to clear or delete a keyspace. Clearing needs write access to its keys. Deleting also removes
+ * its settings, which requires an operator's permission.
+ */
 function permissionsForRemoval(keyspace: string, action: string): readonly RequiredPermission[] {
   const key = utf8(`${keyspace}\0`)
   const write = { kind: 'write', key, to: prefixEnd(key) } as const
@@ -74,8 +77,8 @@ function permissionsForSnapshotRead(json: string): readonly RequiredPermission[]
   const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
-  // Every user may list an empty range. Pausing writes also delays lease expiry in the partition, so a request with a
-  // pause needs read access as well.
+  // A request that pauses writes needs read access as well as list access. List access alone would not restrict it,
+  // because every user may list an empty range, and a pause also delays lease expiry in the whole partition.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 
@@ -116,7 +119,10 @@ function permissionsForCommit({
   ]
 }
 
-/** A claim may write any key of a source or its destination. Write access includes the right to read the moved values. */
+/**
+ * The permissions for a claim, which atomically moves rows from source ranges to destinations. It needs write access to
+ * the whole of each source and destination, which includes the right to read the moved values.
+ */
 function permissionsForClaim({ selections, comparisons }: ClaimCommand): readonly RequiredPermission[] {
   const ranges = selections
     .flatMap(({ sources }) => sources)
@@ -132,7 +138,7 @@ function permissionsForClaim({ selections, comparisons }: ClaimCommand): readonl
   ]
 }
 
-/** The outcome of a comparison reveals the version of the row. */
+/** A commit's comparisons need read access, because their outcome reveals the version of each compared row. */
 const permissionsForComparisons = (
   comparisons: CommitCommand['comparisons'],
 ): readonly RequiredPermission[] =>

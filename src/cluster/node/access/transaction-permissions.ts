@@ -26,15 +26,19 @@ const NODES_ONLY: readonly RequiredPermission[] = [
 ]
 
 /**
- * The cross-partition transaction that a commit proves to own: its first comparison of a record contains the
- * secret.
+ * Returns the id of the cross-partition transaction that a commit proves it owns, if any. The proof is the commit's
+ * first comparison on a transaction record key, which contains the secret from which the id is derived.
  */
 export function provenTransaction(comparisons: readonly Comparison[]): string | undefined {
   const proof = comparisons.find(({ key }) => isRecordKey(key))
   return proof && transactionIdOf(idOfRecord(proof.key))
 }
 
-/** A user may put the intents and the decision of its own transaction, and remove neither. Undefined for any other row. */
+/**
+ * The permissions needed to write a cross-partition transaction's internal rows: its write intents (locks) and its
+ * commit record. A user may put those of their own transaction, `own`, but never delete them. Undefined for any other
+ * row.
+ */
 export function permissionsToWrite(
   operation: CommandOperation,
   own: string | undefined,
@@ -43,7 +47,8 @@ export function permissionsToWrite(
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
-  // Only a write intent may have a lease: the intent outlives the lease, and passes it on to the value that it writes.
+  // Of a transaction's internal rows, only a write intent may name a lease. The intent is not removed when the lease
+  // ends; it only passes the lease on to the value that it writes.
   if (operation.lease !== undefined && (key === undefined || isReadIntentRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
@@ -52,8 +57,9 @@ export function permissionsToWrite(
     )
     const held = record?.state === 'committed' ? record.parts.flatMap(({ keys }) => keys) : []
     if (held.length === 0 || idOfRecord(row) !== own) return NODES_ONLY
-    // Internal keys are refused: every user may read some of them, which would satisfy the check below, and none of
-    // those is stored in a partition.
+    // Refuse a transaction record that lists internal keys (those that start with `+`). Every user may read some of
+    // those, which would satisfy the read check below, and a genuine record never lists one, because they are not
+    // partitioned.
     if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
     // A transaction record never expires, so writing one requires read access to the keys that it lists. A genuine
     // transaction has that access, because it compared each of these keys.
@@ -65,8 +71,9 @@ export function permissionsToWrite(
 }
 
 /**
- * A commit that compares an intent may bypass it (`locked-keys.ts`), so only nodes may. Undefined for any
- * other row.
+ * The permissions needed to compare a cross-partition transaction's internal row. Only nodes may compare a write
+ * intent, because such a commit may bypass the intent's lock (`locked-keys.ts`). Any user may check that a transaction
+ * record is absent. Undefined for any other comparison.
  */
 export function permissionsToCompare({
   key,
@@ -79,14 +86,16 @@ export function permissionsToCompare({
 export function permissionsToResolve(json: string): readonly RequiredPermission[] {
   const asked = wellFormed(() => decodeResolveRequest(json), Boolean)
   if (asked === undefined) return NODES_ONLY
-  // The other kinds need no permission: they identify the transaction by its secret, so they cannot affect another
-  // client's transaction.
+  // The kinds `abort`, `finish` and `drop` need no permission: they identify the transaction by its secret, so they
+  // cannot affect another client's transaction.
   if (asked.kind !== 'read' && asked.kind !== 'free') return []
   const mayAbort = asked.kind === 'free' && asked.writer !== undefined
   return [{ kind: mayAbort ? 'write' : 'read', key: bytesOf(asked.key) }]
 }
 
-/** An intent that no node can apply would hold its key forever. */
+/**
+ * Whether a write intent from a client is valid enough for a node to apply. An invalid one would lock its key forever.
+ */
 function canBeFinished(intent: Intent): boolean {
   if (intent.ttlMs !== undefined) validatePutOptions({ ttlMs: intent.ttlMs }, () => false, true)
   return isPlace(intent) && ['put', 'delete', 'read'].includes(intent.kind)

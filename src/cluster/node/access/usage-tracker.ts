@@ -26,7 +26,10 @@ interface Taken {
   requests: number
   bytes: number
   refused: number
-  /** Keyed by an endpoint number or an object. */
+  /**
+   * The user's open connections and watches, keyed by the connection's endpoint number or by an object that identifies
+   * the watch.
+   */
   readonly held: Map<unknown, Held>
 }
 
@@ -83,7 +86,7 @@ export class UsageTracker {
     this.#bytes.take(name, bytesPerSecond, bytes)
   }
 
-  /** How long until more bytes may be sent. */
+  /** How long to wait before sending more data to the user, to stay within the user's byte rate limit. */
   waitMs(name: string, { bytesPerSecond }: Limits): number {
     return bytesPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#bytes.waitMs(name)
   }

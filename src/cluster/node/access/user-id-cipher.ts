@@ -5,7 +5,10 @@ import type { Command, CommandResult } from '../../wire/command/command.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { UserKeyScope } from './user-key-scope.ts'
 
-/** No log reaches this index, so encrypted ids, which start here, never collide with real session or lease ids. */
+/**
+ * The smallest encrypted session or lease id. Real ids are log indexes and no log grows this long, so the two never
+ * collide.
+ */
 const ENCRYPTED_IDS_FROM = 2 ** 52
 const HALF = 2 ** 26
 const ROUNDS = 6
@@ -39,7 +42,7 @@ export class UserIdCipher {
     return remembered(this.#decrypted, number, () => this.#unmix(number - ENCRYPTED_IDS_FROM))
   }
 
-  // A Feistel network, which is invertible whatever its round function is.
+  // Permutes an id with a Feistel network, which is invertible whatever its round function is.
   #mix(number: number): number {
     let left = Math.floor(number / HALF)
     let right = number % HALF

@@ -16,15 +16,18 @@ export class UserKeyScope {
   }
 
   /**
-   * Hashed to fit the length limit. A key that is already too long is left unchanged, so that the leader
-   * refuses it.
+   * Returns the user-scoped form of an idempotency key: a hash of the user name and the key, which always fits the
+   * length limit. A key that is already too long is left unchanged, so that the leader refuses it.
    */
   idempotencyKey(given: string): string {
     if (given === '' || given.length > limits.idempotencyKeyCharactersMax) return given
     return fingerprintOf(`${this.#name}\0${given}`)
   }
 
-  /** Moves the key of a transaction's result to the rows of this user, and leaves any other key alone. */
+  /**
+   * If the key is one under which `transact` stores an idempotent result, rewrites it to this user's private prefix.
+   * Any other key is unchanged.
+   */
   scoped<Keyed extends { readonly key: Uint8Array }>(keyed: Keyed): Keyed {
     if (!beginsWith(keyed.key, RESULTS)) return keyed
     return { ...keyed, key: concatBytes([this.#results, keyed.key.subarray(RESULTS.length)]) }

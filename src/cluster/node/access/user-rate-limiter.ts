@@ -1,7 +1,7 @@
 /** A per-user rate limiter that allows a burst of one second's allowance, and then an even rate. */
 export class UserRateLimiter {
   readonly #nowMs: () => number
-  /** When each user's next unit would be due at an even rate. */
+  /** For each user, the earliest time at which the next request or byte is within the rate limit. */
   readonly #nextMs = new Map<string, number>()
 
   constructor(nowMs: () => number) {

@@ -16,8 +16,8 @@ export interface WatchAsUserDependencies {
 }
 
 /**
- * Opens a watch for a user without a connection of its own. It ends when the user is changed, so that the
- * next watch is authorized again.
+ * Opens a watch for a restricted user whose request did not arrive on a client connection, such as over HTTP. The watch
+ * ends when the user's account changes, so that the next watch is authorized again.
  */
 export function watchAsUser(
   { runtime, authorizer, caller }: WatchAsUserDependencies,
@@ -49,7 +49,7 @@ export function watchAsUser(
     },
   )
   return {
-    // If the user is over its rate limit, the window is enlarged after a delay.
+    // If the user is over the byte rate limit, delay extending the watch's flow-control window.
     allow: (allowedBytes) => {
       const waitMs = authorizer.waitMs(caller)
       if (waitMs === 0) watch.allow(allowedBytes)

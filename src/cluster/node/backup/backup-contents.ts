@@ -12,23 +12,27 @@ import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 
 /** A summary of a backup's contents. */
 export interface BackupContents {
-  /** By name: every keyspace that was created with settings, and the first 1,000 of the others. */
+  /**
+   * The keyspaces in the backup, sorted by name: all that were created with settings, and the first 1,000 of the
+   * others.
+   */
   readonly keyspaces: readonly BackedUpKeyspace[]
   readonly keyspaceCount: number
   readonly blocks: readonly BackedUpBlock[]
-  /** Empty when the backup is complete. */
+  /** The data that the backup lacks. Empty when the backup is complete. */
   readonly missing: readonly MissingData[]
 }
 
 export interface BackedUpKeyspace {
-  /** Empty for keys that were written to `dure.store` without a keyspace. */
+  /** The keyspace's name. Empty for keys that were written to `dure.store` without a keyspace. */
   readonly name: string
   readonly kind: KeyspaceKind
   readonly keys: number
   /** Tombstones, which only leaderless keyspaces have. */
   readonly deletedKeys: number
   /**
-   * Unless it is `incomplete`, every write that was acknowledged before the backup began is included.
+   * How consistent the keyspace's data in the backup is. Unless it is `incomplete`, every write that was acknowledged
+   * before the backup began is included.
    *
    * - `snapshot`: one snapshot, shared with all other strong keyspaces and all blocks.
    * - `per-partition`: one snapshot of each partition; transactions are atomic across them.
@@ -60,8 +64,8 @@ const consistencies = {
 } as const
 
 /**
- * Block kinds by the first part of their keys, in display order. Other internal rows are backed up too, but have no
- * name to list.
+ * Maps the key prefix of each kind of building block (queue, topic and so on) to its display name, in display order.
+ * Other internal rows are backed up too, but are not listed.
  */
 const blockKinds = {
   '+index': 'indexed-keyspaces',
@@ -81,7 +85,10 @@ const blockKinds = {
   '+link': 'links',
 } as const
 
-/** In these spaces a name consists of two parts of the key: topic and group, or keyspace and cluster. */
+/**
+ * The key prefixes under which a building block's name has two parts: topic and consumer group, or keyspace and linked
+ * cluster.
+ */
 const TWO_PART_NAMES: readonly string[] = ['+group', '+link']
 const NAMES_MAX = 1_000
 const PLUS = 0x2b
@@ -120,7 +127,10 @@ export class ContentsCounter {
     }
   }
 
-  /** `recorded` is what the file's trailer names as missing. */
+  /**
+   * Returns the summary of the rows counted so far. `recorded` is the missing data that the backup file's trailer
+   * lists.
+   */
   contents(header: BackupHeader, recorded: readonly MissingData[] = []): BackupContents {
     const missing = [...recorded, ...this.#omittedByRelease(header)]
     const incomplete = new Set(missing.map(({ keyspace }) => keyspace))
@@ -141,7 +151,10 @@ export class ContentsCounter {
     return { keyspaces, keyspaceCount, blocks, missing }
   }
 
-  /** Formats 1 and 2 hold the settings of quorum and primary keyspaces, but none of their keys. */
+  /**
+   * Lists the data that is missing because an older release wrote the backup: backup formats 1 and 2 hold the settings
+   * of quorum and primary-backup keyspaces, but none of their keys.
+   */
   #omittedByRelease({ keyspaces, version }: BackupHeader): MissingData[] {
     if (keyspaces !== undefined) return []
     const reason = `no keys are included: Dure ${version} does not back up quorum and primary keyspaces`

@@ -20,14 +20,20 @@ export interface SnapshotSource {
 
 /** The snapshots of all of a cluster's data, as one sequence of chunks. */
 export interface BackupSource extends SnapshotSource {
-  /** Final after the last chunk. Always empty without `allowIncomplete`. */
+  /**
+   * The data that could not be included in the backup. The list is complete only after the last chunk was read, and is
+   * always empty without `allowIncomplete`.
+   */
   readonly missing: readonly MissingData[]
 }
 
 export interface SnapshotRequest {
   readonly group: GroupId
   readonly timeoutMs: number
-  /** If false, the snapshot has whatever the replica has applied, without a read point from the leader. */
+  /**
+   * Whether the leader must confirm that the snapshot includes every acknowledged write. If false, the snapshot has
+   * whatever the replica has applied.
+   */
   readonly isConfirmed: boolean
 }
 
@@ -43,7 +49,7 @@ export interface BackupDependencies {
 
 /** The maximum number of open snapshots. Each one keeps the table from reusing pages. */
 const OPEN_MAX = 2
-/** How often to check whether this node has applied the read point. */
+/** How often to check whether this node has applied the log up to the index that the backup must include. */
 const POLL_MS = 5
 const RETRY_MS = 50
 
@@ -66,9 +72,11 @@ export class Backups {
   }
 
   /**
-   * Errors: `overloaded` when two are open already; `unavailable`, `not-leader` or `timeout` when no leader confirms the
-   * read point, or this node does not catch up with it in time. With `isConfirmed` false there is no read point:
-   * the snapshot has what this node has applied.
+   * Opens a snapshot that includes every write acknowledged before the call. With `isConfirmed` false, the leader is
+   * not asked, and the snapshot has whatever this node has applied.
+   *
+   * Errors: `overloaded` when two snapshots are open already; `unavailable`, `not-leader` or `timeout` when no leader
+   * reports its commit index, or this node does not catch up with that index in time.
    */
   open(timeoutMs: number, done: OpenCallback<SnapshotSource>, isConfirmed = true): void {
     if (this.#open.size + this.#preparing >= OPEN_MAX) {
@@ -92,12 +100,15 @@ export class Backups {
     this.#open.clear()
   }
 
-  /** Retries until the deadline, because a failed leader is replaced within a second or two. */
+  /**
+   * Asks the leader for the log index that the backup must include. Retries until the deadline, because a failed leader
+   * is replaced within a second or two.
+   */
   #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
     this.#dependencies.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
-        // The current cursor points before the first change of the next entry, so the read point is one index earlier.
+        // The returned cursor points to the start of the next log entry, so the last committed index is one lower.
         return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
       }
       if (response.status !== 'error') {
@@ -137,7 +148,8 @@ export class Backups {
       return done(error, undefined)
     }
     this.#open.add(snapshot)
-    // The header needs the log time, which is in the first chunk.
+    // Read the first chunk now, because it contains the group's replicated clock (log time), which the backup header
+    // needs.
     snapshot.read(0, (first, isLast) => {
       if (!this.#open.has(snapshot)) return done(closed(), undefined)
       done(undefined, this.#source(snapshot, first, isLast))

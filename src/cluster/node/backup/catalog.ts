@@ -12,7 +12,10 @@ export interface Catalog {
   readonly partitions: readonly GroupId[]
   /** The quorum keyspaces, in key order. */
   readonly quorum: readonly QuorumKeyspace[]
-  /** The primary keyspaces that have a group in this cluster. The others have not accepted a write yet. */
+  /**
+   * The primary-backup keyspaces that have a replication group in this cluster. Those without one have not accepted a
+   * write yet.
+   */
   readonly primary: readonly (KeyspaceHeader & { readonly id: GroupId })[]
   readonly hasPrimaryKeyspaces: boolean
 }

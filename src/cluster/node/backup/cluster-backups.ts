@@ -23,8 +23,8 @@ import { findUnresponsivePartitions, missingPartitions } from './unresponsive-pa
 
 const RETRY_MS = 100
 /**
- * With `allowIncomplete`, a backup proceeds without unresponsive partitions once only this share of its timeout is
- * left.
+ * With `allowIncomplete`, a backup stops waiting for unresponsive partitions, and proceeds without them, once less than
+ * this fraction of its timeout is left.
  */
 const WITHOUT_SILENT_SHARE = 0.6
 
@@ -47,7 +47,7 @@ interface ClusterBackupsDependencies {
 }
 
 export interface BackupOptions {
-  /** Takes what can be reached and records the rest in `missing`, instead of failing. */
+  /** Backs up the data that can be reached and records the rest in `missing`, instead of failing. */
   readonly allowIncomplete?: boolean
 }
 
@@ -149,8 +149,8 @@ export class ClusterBackups {
     const opened =
       (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
       (problem, parts) => {
-        // Opening the system group's snapshot involved a strong read, so this node's catalog is now current. Check that
-        // it has not changed.
+        // Opening the system group's snapshot involved a strong read, so this node's list of partitions and keyspaces
+        // is now up to date. Accept the snapshots only if that list is the one they were opened for.
         if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
           return done(undefined, { parts, silent, catalog })
         }
@@ -162,7 +162,8 @@ export class ClusterBackups {
       const id = groupId(0)
       return this.#openPart(id, leftMs(), (error, source) => opened([])(error, source && [{ id, source }]))
     }
-    // A partition without a majority would keep the others paused until the timeout.
+    // Check that every partition responds before pausing cross-partition commits. Otherwise a partition without a
+    // majority would keep the others paused until the timeout.
     findUnresponsivePartitions(
       this.#dependencies.ask,
       partitions,
@@ -183,7 +184,9 @@ export class ClusterBackups {
     return missingPartitions(silent, this.#system.stateMachine.keyspaces.maps)
   }
 
-  /** Adds the primary and quorum keyspaces. */
+  /**
+   * Extends the opened snapshots with those of the primary-backup keyspaces, and with a scan of the quorum keyspaces.
+   */
   #openKeyspaces(
     { parts, silent, catalog }: Opened,
     attempt: Attempt,
@@ -244,7 +247,10 @@ export class ClusterBackups {
     }
   }
 
-  /** Calls back with neither an error nor a value if the pause did not hold. */
+  /**
+   * Opens every group's snapshot while cross-partition commits are paused. Calls back with neither an error nor a value
+   * if the pause could not be established or expired early, in which case the backup must retry.
+   */
   #openPaused(
     partitions: readonly GroupId[],
     leftMs: () => number,
@@ -285,7 +291,8 @@ export class ClusterBackups {
 
   #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<SnapshotSource>): void {
     const { runtime, nodeId, groups, nodesOf } = this.#dependencies
-    // Check the map as well as the Raft membership, because a replica that was moved away may not know that yet.
+    // Use the local replica only if both the Raft membership and the partition map name this node, because a replica
+    // that was moved away may not know that yet.
     const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
     if (id === 0 || isHere) return this.#openHere({ group: id, timeoutMs, isConfirmed: true }, done)
     const nodes = nodesOf(id).filter((node) => runtime.network.isReachable(endpoint(node)))

@@ -7,7 +7,10 @@ import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
-/** A pause expires if the requesting node fails: after half of the backup's remaining time, but no sooner than this. */
+/**
+ * The minimum TTL of a backup's pause of cross-partition commits. The TTL, normally half of the backup's remaining
+ * time, ends the pause if the node that requested it fails.
+ */
 const PAUSE_MS_MIN = 3_000
 
 export type RequestGroup = (
@@ -17,7 +20,10 @@ export type RequestGroup = (
   reply: (response: Response) => void,
 ) => void
 
-/** Pauses the decisions of cross-partition transactions while the groups' snapshots are opened (see `pauseKey`). */
+/**
+ * Keeps cross-partition transactions from committing while a backup opens the snapshots of all groups, so that the
+ * snapshots agree on which transactions have committed (see `pauseKey`).
+ */
 export class DecisionPause {
   readonly #ask: RequestGroup
   readonly #versions = new Map<GroupId, Version>()
@@ -27,8 +33,9 @@ export class DecisionPause {
   }
 
   /**
-   * The system group is paused first, so that only one of two concurrent backups proceeds. That backup overwrites any
-   * pause it finds in a partition, because a split copies a pause into successors that its owner does not know of.
+   * Writes the pause row in every group. The system group comes first, so that only one of two concurrent backups
+   * proceeds. That backup overwrites any pause row in a partition, because a split copies the row into new partitions,
+   * where the backup that wrote it will not remove it.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)
@@ -42,7 +49,7 @@ export class DecisionPause {
     })
   }
 
-  /** Ends the pause, and reports whether it held everywhere until now. */
+  /** Ends the pause of cross-partition commits, and reports whether it was still in force in every group. */
   end(timeoutMs: number, done: (hasHeld: boolean) => void): void {
     let hasHeld = true
     forEachConcurrently(

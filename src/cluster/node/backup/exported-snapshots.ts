@@ -10,8 +10,8 @@ import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 export const EXPORTED_MS_MAX = 60_000
 
 /**
- * Sent instead of a snapshot id in an `open` request. It asks for a snapshot of what the replica has applied, without a
- * read point from the leader.
+ * A special snapshot id for an `open` request. It asks for a snapshot of whatever the replica has applied, without the
+ * leader's confirmation that it is up to date.
  */
 export const UNCONFIRMED = 1
 

@@ -27,12 +27,12 @@ export interface Paused {
 }
 
 /**
- * Why a cluster is created from a backup. A copy replaces its source. A restore may be a recovery drill, during which
- * the original cluster keeps running.
+ * Why a cluster is being created from a backup. With `copy`, the new cluster replaces its source. With `restore`, it
+ * may be a recovery drill, during which the original cluster keeps running.
  */
 export type Purpose = 'copy' | 'restore'
 
-/** The sequences of events that wait in the outbox. */
+/** The key prefix of the internal topics that serve as outboxes, which hold events that wait to be relayed. */
 const OUTBOX_SEQUENCES = '+topic\0+'
 /**
  * The key prefixes of rows that are not restored. Service registrations name the original's running instances, which
@@ -45,14 +45,18 @@ const INDEXED_KEY_AT = 9
 const outboxPauseRow = userRowKey(outboxPauseKey)
 
 /**
- * Rewrites the rows of a backup so that the restored cluster cannot affect what the original works with: linked clusters, Kafka, prepared
- * transactions and service instances. The order of the rows is preserved.
+ * Rewrites the rows of a backup so that the restored cluster cannot affect the external systems that the original uses:
+ * linked clusters, Kafka, prepared transactions and service instances. The order of the rows is preserved.
  *
- * A copy takes over the outbox and the prepared transactions. Its links are paused too, because the other clusters know only the
- * addresses of the source.
+ * With the purpose `copy`, the new cluster replaces its source, so it takes over the outbox and the prepared
+ * transactions. Its replication links are still paused, because the other clusters know only the addresses of the
+ * source.
  */
 export class Isolation {
-  /** Larger than every version in the backup, and smaller than every version that the restored cluster assigns. */
+  /**
+   * The version given to rewritten rows. It is larger than every version in the backup, and smaller than every version
+   * that the restored cluster assigns.
+   */
   readonly #version: Version
   readonly #links: PausedLink[] = []
   #hasOutbox = false
@@ -64,7 +68,7 @@ export class Isolation {
     this.#version = versionFromNumber(restoredIndex)
   }
 
-  /** Complete once `isolate` has ended. */
+  /** The activities that were paused in the restored cluster. The result is complete once `isolate` has ended. */
   get paused(): Paused {
     return { links: this.#links, outbox: this.#hasOutbox, twoPhase: this.#hasTwoPhase }
   }
@@ -80,7 +84,8 @@ export class Isolation {
         yield rows
         continue
       }
-      // Sequence rows sort before all user keys, so by now it is known whether there is an outbox.
+      // Insert the row that pauses the outbox at its place in key order. Whether an outbox exists is known by now,
+      // because the sequence rows that reveal it sort before all user keys.
       isPastOutboxPause = true
       yield* [rows.slice(0, at), this.#outboxPause(), rows.slice(at)]
     }
@@ -115,7 +120,8 @@ export class Isolation {
     try {
       link = pausedLink(JSON.parse(text(rowContent(row.value))), 'restore')
     } catch {
-      // No node runs a malformed link, and each leader logs it.
+      // Keep a malformed link record unchanged. It needs no pause, because no node runs such a link; each leader only
+      // logs it.
       return row
     }
     const { keyspace, own, other, paused } = link
@@ -126,8 +132,9 @@ export class Isolation {
 }
 
 /**
- * Moves the cluster's two-phase commit name to the list of inherited names, because the restored cluster chooses its
- * own. Later names sort first, so the row stays before those of earlier restores and key order is preserved.
+ * Rewrites the row with the original cluster's name in two-phase commits as an entry in the list of inherited names,
+ * because the restored cluster chooses a name of its own. Later entries sort first, so the new row precedes those of
+ * earlier restores and key order is preserved.
  */
 function inheritedName({ value }: Row): Row {
   const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')

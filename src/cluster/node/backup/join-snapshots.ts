@@ -15,7 +15,7 @@ export interface Part {
 
 interface Found {
   readonly catalog: Catalog
-  /** Known before the first chunk is read. */
+  /** The data that is already known to be missing before the first chunk is read. */
   readonly missing: readonly MissingData[]
 }
 
@@ -54,7 +54,8 @@ export function joinSnapshots(parts: readonly Part[], scan: QuorumScan, found: F
 function headerOf(parts: readonly Part[], { catalog, missing }: Found): BackupHeader {
   const headers = new Map(parts.map(({ id, source }) => [id as number, source.header]))
   const first = headers.get(0)!
-  // A partition that is missing is restored empty, at the position of the system group.
+  // The log position at which a partition is restored. A partition that the backup lacks is restored empty, at the
+  // position of the system group.
   const positionOf = (id: GroupId): PartitionHeader => {
     const { index, term, logTimeMs } = headers.get(id) ?? first
     return { id, index, term, logTimeMs }

@@ -38,7 +38,10 @@ export function belongsToLease(found: Row): boolean {
   return rowAttachment(value)?.kind === 'lease' || name === '+shared' || name === '+sharing'
 }
 
-/** The record of a row of the system group. Undefined for a row that only the state machine needs. */
+/**
+ * Converts a table row of the system group to an engine-independent record. Undefined for a row that only Dure's own
+ * state machine needs.
+ */
 export function recordOf(row: Row, logTimeMs: number): StoreRecord | undefined {
   if (row.key[0] === space.sequence)
     return { kind: 'sequence', key: row.key.subarray(1), last: numberAt(row.value, 0) }
@@ -48,7 +51,10 @@ export function recordOf(row: Row, logTimeMs: number): StoreRecord | undefined {
   return { kind: 'row', ...storedRow(row), ttlMs }
 }
 
-/** The header of a backup of another engine's store. Its log time is 0, so the TTL of a row is its expiry time. */
+/**
+ * Builds the backup header for a snapshot of another engine's store, such as PostgreSQL. The header's clock
+ * (`logTimeMs`) is 0, so each row's remaining TTL can be stored unchanged as its expiry time.
+ */
 export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number): BackupHeader {
   return {
     clusterId: '',
@@ -62,7 +68,10 @@ export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number
   }
 }
 
-/** The rows of that backup, in key order. They lack the expiry index, which has another order: see `seedTables`. */
+/**
+ * Converts a snapshot of another engine's store to backup rows, in key order. The rows of the expiry index are omitted,
+ * because they sort differently; `seedTables` builds them.
+ */
 export async function* rowsOfRecords(snapshot: RecordSnapshot): AsyncGenerator<Row[]> {
   // The rows may rely on any feature of this release, so the cluster must not start with an older protocol.
   const protocol = new Uint8Array(2)

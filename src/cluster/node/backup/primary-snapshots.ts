@@ -7,8 +7,8 @@ import { nodesString } from './missing-data.ts'
 
 const RETRY_MS = 100
 /**
- * With `allowIncomplete`, the share of the timeout that is spent on getting a snapshot that the primary confirms. The
- * rest is left for an unconfirmed snapshot.
+ * With `allowIncomplete`, the fraction of the timeout that is spent on getting a snapshot that the primary confirms to
+ * be up to date. The rest is left for falling back to a possibly stale snapshot of any replica.
  */
 const CONFIRMED_SHARE = 0.7
 /** The error with which older releases refuse to export a snapshot of a primary keyspace. */
@@ -21,7 +21,10 @@ export interface PrimarySnapshotDependencies {
   readonly openOn: (node: NodeId, asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void
 }
 
-/** `reason` says why data is missing. It comes with a source when only an unconfirmed snapshot was available. */
+/**
+ * Receives a primary keyspace's snapshot, and the reason if data is missing. Both are set when only a possibly stale
+ * snapshot was available.
+ */
 type Opened = (source: SnapshotSource | undefined, reason: string | undefined) => void
 
 /**
@@ -83,7 +86,8 @@ function openOnAny(
     const node = nodes[at]
     if (node === undefined) return done(undefined, reasonOf(nodes, outdated))
     openOn(node, asked, (error, source) => {
-      // A replica that is still in an earlier epoch may have applied writes that the current primary never had, and lack others.
+      // An up-to-date snapshot must come from the current epoch. A replica that is still in an earlier epoch may have
+      // applied writes that the current primary never had, and lack others.
       if (source !== undefined && (!isConfirmed || source.header.term >= placement.epoch))
         return done(source, undefined)
       source?.close()

@@ -25,11 +25,13 @@ const RETRY_MS = 100
 export interface QuorumMembers {
   /** Every member is queried, because any of them may hold a hinted write. */
   readonly all: readonly NodeId[]
-  /** The members whose silence can hide an acknowledged write. */
+  /** The members that hold replicas. If they do not respond, the scan may miss an acknowledged write. */
   readonly holders: readonly NodeId[]
-  /** The number of members that are assigned replicas. No write waits for more than these. */
+  /** The number of members on the consistent hashing ring. A write never waits for more acknowledgements than this. */
   readonly ringSize: number
-  /** Replicas are moving after a membership change, so a write may be on fewer of the holders than usual. */
+  /**
+   * Whether replicas are moving after a membership change, in which case a write may be on fewer members than usual.
+   */
   readonly isMoving: boolean
 }
 
@@ -47,19 +49,26 @@ export interface QuorumScanDependencies {
 export type QuorumKeyspace = readonly [name: string, settings: KeyspaceSettings]
 
 /**
- * Reads the quorum keyspaces for a backup: page by page from all members, merged as a read would merge them. Tombstones, siblings and CRDT
- * states are kept as they are stored. Memory holds one page per member.
+ * Reads the quorum keyspaces for a backup: page by page from all members, merged as a read would merge them.
+ * Tombstones, siblings and CRDT states are kept as they are stored. Memory holds one page per member.
  *
- * An acknowledged write is on `write` members, so a page is complete while fewer than that are silent.
+ * An acknowledged write is stored on at least W members (the keyspace's `write` quorum), so a page is complete as long
+ * as fewer than W members fail to respond.
  */
 export class QuorumScan {
-  /** Grows while the scan runs, and only when `allowIncomplete` is set. */
+  /**
+   * The keyspaces that could not be read completely. The list grows while the scan runs, and only with
+   * `allowIncomplete`.
+   */
   readonly missing: MissingData[] = []
   readonly #dependencies: QuorumScanDependencies
   readonly #keyspaces: readonly QuorumKeyspace[]
   readonly #timeoutMs: number
   readonly #allowIncomplete: boolean
-  /** Skipped until a page needs them, so that a dead member costs one timeout and not one per page. */
+  /**
+   * The members that failed to respond. They are skipped until a page would be incomplete without them, so that a dead
+   * member costs one timeout and not one per page.
+   */
   readonly #silent = new Set<NodeId>()
   #at = 0
   #from: Uint8Array | undefined
@@ -109,7 +118,8 @@ export class QuorumScan {
     this.#collect(range, settings, deadlineMs, (pages) => {
       const gap = this.#gapIn(keyspace)
       if (gap !== undefined && !this.missing.some((known) => known.keyspace === name)) {
-        // With allowIncomplete, one wait is enough: every further keyspace would wait for the same members.
+        // Wait for unresponsive members only until the first keyspace is recorded as incomplete: every further keyspace
+        // would wait for the same members.
         const mayWait = this.missing.length === 0
         if (mayWait && this.#retry(deadlineMs, () => this.#readPage(keyspace, deadlineMs, done))) return
         if (!this.#allowIncomplete) return done(incomplete([gap]), undefined)
@@ -128,8 +138,9 @@ export class QuorumScan {
   }
 
   /**
-   * A handoff writes a replica to its new node and then drops it from the old one, so a single round can miss it on both. Where handoffs
-   * happen, a second round begins after the first has ended, and finds it on the new node.
+   * Reads one page of the range from the members. A handoff writes a row to its new node and then drops it from the old
+   * one, so a single round of requests can miss it on both. Where handoffs happen, a second round begins after the
+   * first has ended, and finds the row on the new node.
    */
   #collect(
     range: KeyRange,

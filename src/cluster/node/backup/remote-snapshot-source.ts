@@ -69,7 +69,10 @@ export class RemoteSnapshotSource implements SnapshotSource {
     this.#ask('close', () => {})
   }
 
-  /** Sends keepalives, because other snapshots may be read first. */
+  /**
+   * Sends periodic keepalives, so that the remote node keeps this snapshot open while the backup reads other snapshots
+   * first.
+   */
   #keep(): void {
     this.#timer = this.#runtime.timer(EXPORTED_MS_MAX / 4, () => {
       this.#ask('keep', () => {})

@@ -11,10 +11,10 @@ import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /**
- * Which row spaces a restored cluster takes from a backup. Rows tied to the old cluster's sessions and log are dropped:
- * a client that continued its session would mistake results from another history for its own. Idempotency records are
- * kept. Their client retries the request wherever the data is, and each record is atomic with its write, so without it
- * the write would happen twice.
+ * Which kinds of table row a restored cluster takes from a backup. Rows tied to the old cluster's sessions and log are
+ * dropped: a client that continued its session would mistake results from another history for its own. Idempotency
+ * records are kept, because a client may retry its request against the restored cluster, and without the record the
+ * write would happen twice.
  */
 const taken: Readonly<Record<keyof typeof space, boolean>> = {
   time: true,
@@ -23,16 +23,16 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   idempotencyExpiry: true,
   lease: true,
   leaseKey: true,
-  // The system group is the authority on which leases exist.
+  // A partition's records of ended leases are dropped, because the system group is the authority on which leases exist.
   endedLease: false,
   expiry: true,
-  // Without these rows the feed starts at the table's position, and older cursors get `compacted`.
+  // The change feed is dropped. It then starts at the restored position, and older cursors get `compacted`.
   change: false,
   changeStart: false,
-  // The new cluster has members of its own.
+  // Member records are dropped, because the new cluster has members of its own.
   member: false,
-  // Without the protocol version row, split, leaderless and primary keyspaces would appear empty until all nodes have
-  // reported their version.
+  // The protocol version is kept. Without it, split, leaderless and primary keyspaces would appear empty until all
+  // nodes have reported their version.
   protocol: true,
   refusal: true,
   refusalExpiry: true,
@@ -44,12 +44,18 @@ const takenSpaces: ReadonlySet<number> = new Set(
   Object.entries(space).flatMap(([name, number]) => (taken[name as keyof typeof space] ? [number] : [])),
 )
 const maps = prefixRange(partitionsKey(''))
-/** These rows name nodes of the old cluster. */
+/**
+ * The keys of the lists of drained and leaving nodes. They are not restored, because they name nodes of the old
+ * cluster.
+ */
 const nodeRows = [drainedKey, leavingMembersKey].map((key) => userRowKey(key))
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 
-/** `nodes` are the nodes of the new cluster, on which the partitions are placed from the start. */
+/**
+ * Filters a backup's rows down to those that a restored cluster keeps, and rewrites the partition maps so that they
+ * assign the partitions to `nodes`, the nodes of the new cluster.
+ */
 export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Row[] =>
   rows
     .filter(
@@ -61,8 +67,8 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
     .map((row) => (isMap(row.key) ? withNewPlacement(row, nodes) : row))
 
 /**
- * Whether a row is the backup's own decision pause or the expiry row of that pause. A backup with partitions contains
- * both, and they would block the new cluster.
+ * Whether a row is the one with which the backup paused cross-partition commits, or its entry in the expiry index. A
+ * backup with partitions contains both, and they would block commits in the new cluster.
  */
 const isPause = (key: Uint8Array): boolean =>
   (key[0] === space.user && isPauseKey(key.subarray(1))) ||

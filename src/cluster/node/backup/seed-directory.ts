@@ -58,7 +58,10 @@ export function restoredPositions(
   return places
 }
 
-/** Equal for two nodes whose restored tables are identical, so that one can be copied from the other. */
+/**
+ * Returns a string that identifies the content of a node's restored tables. Two nodes with the same string have
+ * identical tables, so one node's can be copied from the other's.
+ */
 export function tablesKey({ header, nodes, node }: RestoreTarget): string {
   const hasOwnShare = header.keyspaces?.quorum.some(({ copies }) => copies < nodes.length)
   return hasOwnShare ? `node ${node}` : [...restoredPositions(header, nodes, node).keys()].join()
@@ -79,8 +82,8 @@ function restoredPosition(
 }
 
 /**
- * Initializes an empty directory for a node whose tables are at `places`: writes its identity, and a log that starts
- * there. The state is like that after installing a snapshot, with no vote cast.
+ * Initializes an empty directory for a restored node: writes its identity, and a log in which each group starts at its
+ * position in `places`. The state is like that after installing a snapshot, with no vote cast.
  */
 export async function seedLog(
   runtime: Runtime,
@@ -119,9 +122,15 @@ export async function seedLog(
 
 interface SeedOptions {
   readonly purpose?: Purpose
-  /** Builds the index of the rows with a TTL, for rows that come from another engine. */
+  /**
+   * Set if the rows come from another engine and so have no expiry index. The index of rows with a TTL is then built
+   * while seeding.
+   */
   readonly lacksExpiryIndex?: boolean
-  /** Continues in the tables of an interrupted attempt. `onKept` is called for each row that is not written again. */
+  /**
+   * If set, resumes an interrupted restore in its existing tables. `onKept` is called for each row that is already
+   * present and is not written again.
+   */
   readonly resume?: { readonly onKept: (row: Row) => void }
 }
 
@@ -142,7 +151,8 @@ export async function seedTables(
   const seeders = new Map(
     [...places].map(([group, position]): [GroupId, TableSeeder] => {
       const table = tables.open(group, position.membership)
-      // The rows of quorum replicas are not produced in key order, so they cannot be compared with the table.
+      // Resuming compares the rows with the existing table in key order. The rows of quorum replicas are not produced
+      // in key order, so their table is always rewritten from scratch.
       return resume === undefined || group === QUORUM_REPLICAS_GROUP
         ? [group, new SnapshotSeeder(table, position)]
         : [group, new ResumingSeeder(table, position, resume.onKept)]

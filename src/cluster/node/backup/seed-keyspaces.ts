@@ -47,7 +47,10 @@ export function withNewPlacements(rows: readonly Row[], { header, clusterId, nod
   })
 }
 
-/** Records that the replicas of quorum keyspaces are where they belong. The backup's row would make reads wait for the old members. */
+/**
+ * Builds the row that lists the members among which the replicas of quorum keyspaces are fully distributed, naming the
+ * new cluster's nodes. The backup's own row would make reads wait for the old members.
+ */
 export function stableMembers({ header, nodes }: RestoreTarget): RowChange {
   const value = userRowValue(versionFromNumber(header.index), utf8(ringName(nodes)), undefined)
   return { key: userRowKey(stableMembersKey), value: header.keyspaces?.quorum.length ? value : undefined }
@@ -70,7 +73,10 @@ export class ReplicaSeeder {
     this.#target = target
   }
 
-  /** `rows` in key order, so that the checksums of only one keyspace are in memory. */
+  /**
+   * Converts backup rows to changes of this node's table. `rows` must be in key order, so that the checksums of only
+   * one keyspace need to be in memory.
+   */
   add(rows: readonly Row[]): RowChange[] {
     const changes: RowChange[] = []
     for (const row of rows.map(storedRow)) {

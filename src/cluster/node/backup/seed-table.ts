@@ -17,7 +17,7 @@ export interface TableSeeder {
   finish(changes: readonly RowChange[]): Promise<void>
 }
 
-/** Replaces the table in one step, as a snapshot. An interruption loses all rows. */
+/** Fills a table by installing all rows as one snapshot. If it is interrupted, no row is kept. */
 export class SnapshotSeeder implements TableSeeder {
   readonly #receiver: SnapshotReceiver
   #chunks = 0
@@ -42,14 +42,15 @@ export class SnapshotSeeder implements TableSeeder {
 }
 
 /**
- * Makes each chunk durable, and writes only the difference from what an interrupted attempt left in the table. The result
- * does not depend on those rows, so the source may have changed since.
+ * Fills a table so that an interrupted restore can be resumed: makes each chunk durable, and writes only the rows that
+ * differ from what an earlier attempt left. The result does not depend on those leftover rows, so the source may have
+ * changed since.
  */
 export class ResumingSeeder implements TableSeeder {
   readonly #table: Table
   readonly #position: TablePosition
   readonly #onKept: (row: Row) => void
-  /** The table has no stale row before this key. */
+  /** The key up to which the leftover rows of an earlier attempt have been checked and, if stale, removed. */
   #from: Uint8Array = new Uint8Array(0)
 
   /** `onKept` is called for each row that the table already had. */
@@ -99,7 +100,10 @@ export class ResumingSeeder implements TableSeeder {
     return kept
   }
 
-  /** Also yields to the event loop if there is nothing to write, so that signals are handled. */
+  /**
+   * Writes the changes to the table and flushes it. It yields to the event loop even if there are no changes, so that
+   * signals are handled.
+   */
   #write(changes: readonly RowChange[], position: TablePosition = this.#table.position): Promise<void> {
     this.#table.commit(changes, position)
     return new Promise((resolve) => this.#table.flush(() => resolve()))

@@ -41,7 +41,10 @@ import type { Router } from './router.ts'
 
 /** Maximum number of requests in flight on a node. Further requests are refused as `overloaded`. */
 const OPEN_REQUESTS_MAX = 65_536
-/** Caps the client's timeout, because each request in flight counts against `OPEN_REQUESTS_MAX`. */
+/**
+ * The upper limit on the timeout that a client may ask for, so that a request cannot count against the node's limit of
+ * in-flight requests indefinitely.
+ */
 const REQUEST_TIMEOUT_MS_MAX = 10 * 60_000
 
 interface DispatcherDependencies {
@@ -53,7 +56,7 @@ interface DispatcherDependencies {
   readonly clients: ClientConnections
   readonly watches: RemoteWatches
   readonly heartbeats: CoalescedHeartbeats
-  /** The first group, which holds the keyspace settings. */
+  /** The system group (Raft group 0), which holds the keyspace settings. */
   readonly system: Group
   readonly groups: HostedGroups
   readonly partitions: Partitions
@@ -89,7 +92,8 @@ export class Dispatcher {
       readEnvelopes(message, (envelope) => this.#receiveEnvelope(from, envelope))
     } catch (error) {
       if (!(error instanceof DureError)) throw error
-      // The frame's checksum was valid, so the sender is faulty or speaks another protocol version.
+      // The message could not be decoded although its checksum was valid, so the sender is faulty or speaks another
+      // protocol version. Disconnect it.
       this.disconnect(from)
     }
     this.#dependencies.scheduler.wake()
@@ -131,7 +135,10 @@ export class Dispatcher {
     return watchAsUser({ runtime, authorizer, caller }, open, received, ended)
   }
 
-  /** Closes a connection and releases its state. The network reports only connections that the other end has closed. */
+  /**
+   * Closes a connection and releases its state. The release must happen here, because the network reports a disconnect
+   * only when the other end closes the connection.
+   */
   disconnect(from: Endpoint): void {
     this.#dependencies.runtime.network.disconnect(from)
     this.forget(from)
@@ -185,7 +192,7 @@ export class Dispatcher {
       case 'coalesced-heartbeat-response':
         return dependencies.heartbeats.receive(from, envelope)
       case 'changes':
-        // Only clients receive these.
+        // Ignore a batch of watch changes, which is meant for clients and never for a node.
         return
       default:
         return unreachable(envelope)
@@ -216,7 +223,7 @@ export class Dispatcher {
   ): void {
     const dependencies = this.#dependencies
     if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
-    // An overloaded node still reports its status.
+    // Answer status requests before the overload check, so that an overloaded node still reports its status.
     if (request.kind === 'status')
       return reply({ status: 'json', json: JSON.stringify(dependencies.statusOf(to)) })
     if (dependencies.open.size >= OPEN_REQUESTS_MAX) {
@@ -290,7 +297,10 @@ export class Dispatcher {
     watches.open(from, id, groups.get(group)!.watches, request)
   }
 
-  /** A larger window takes effect once the user is within its rate limit. A window of 0 ends the watch at once. */
+  /**
+   * Handles a client's flow-control update for a watch. A larger window takes effect once the user is within the byte
+   * rate limit. A window of 0 ends the watch at once.
+   */
   #updateWatchWindow(from: Endpoint, envelope: WatchEnvelope): void {
     const { watches, clients } = this.#dependencies
     if (envelope.allowedBytes === 0) return watches.allow(from, envelope)

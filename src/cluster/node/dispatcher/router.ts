@@ -10,7 +10,10 @@ import type { Envelope, Request, Response } from '../../wire/envelope/envelope.t
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
 
-/** An endpoint's outbox is flushed early at this size. */
+/**
+ * The envelopes buffered for one endpoint are sent immediately, before the end of the event-loop iteration, once they
+ * reach this size.
+ */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 interface Outbox {
@@ -41,8 +44,8 @@ export class Router {
     this.#runtime = runtime
     this.#open = open
     this.#clogged = clogged
-    // A random start, so that a leader does not mistake a request for a duplicate of one from before a
-    // restart.
+    // Start the ids of forwarded requests at a random number, so that a leader does not mistake a request for a
+    // duplicate of one from before this node restarted.
     this.#lastForward = runtime.random.integer(1, 0xffff_ffff)
   }
 
@@ -83,7 +86,7 @@ export class Router {
   /** Ends the requests that were forwarded to a disconnected node, so that clients retry without waiting for a timeout. */
   abandonForwards(node: Endpoint): void {
     const message = `the request was forwarded to node ${node}, which closed the connection before it responded: try again`
-    // A copy, because a reply may forward another request.
+    // Iterate over a copy of the map, because a reply may forward another request.
     for (const [id, { to, open }] of [...this.#forwarded]) {
       if (to !== node) continue
       this.onResponse(
@@ -106,8 +109,8 @@ export class Router {
     for (let i = 0; i < this.#filled.length; i++) {
       const outbox = this.#filled[i]!
       if (!outbox.isFilled) continue
-      // Clear the flag first: a failed send produces responses, possibly for an outbox that was already
-      // flushed.
+      // Clear the flag before sending: a failed send produces error responses, which may refill an outbox and must be
+      // able to queue it again.
       outbox.isFilled = false
       this.#send(outbox)
     }
@@ -150,7 +153,7 @@ export class Router {
     }
   }
 
-  /** Removes the forwards whose requests have passed their deadline. */
+  /** Forgets the forwarded requests that have timed out without a response. */
   #dropExpiredForwards(): void {
     if (this.#forwarded.size <= 2 * this.#open.size + 64) return
     const nowMs = this.#runtime.clock.monotonicMs()

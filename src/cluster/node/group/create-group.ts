@@ -11,8 +11,8 @@ import type { GroupDependencies } from './group-dependencies.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /**
- * Partitions are compared less often, because each comparison is a log entry and a node may have hundreds of
- * them.
+ * The factor by which the interval between replica checksum comparisons is longer for a partition than for the system
+ * group. Each comparison is a log entry, and a node may have hundreds of partitions.
  */
 const COMPARED_LESS_OFTEN = 10
 
@@ -34,8 +34,8 @@ export const createSharedDependencies = (
 })
 
 /**
- * Creates a group from its recovered state. `partition` is the key range of any group but the first. For
- * `appointed`, see `RaftConfig`.
+ * Creates a Raft group from its recovered state. `partition` is the key range that the group owns, and is absent for
+ * the system group. `appointed` is set if the leader is appointed instead of elected; see `RaftConfig`.
  */
 export function createGroup(
   found: RecoveredState,
@@ -50,7 +50,8 @@ export function createGroup(
     id: options.nodeId,
     random: () => random.next(),
     alignsHeartbeats,
-    // A write to a primary keyspace may ask for more acknowledgements than a quorum.
+    // A primary-backup keyspace has an appointed leader. Turn hedging off, so that entries go to all followers at once,
+    // because a write may ask for more acknowledgements than a quorum.
     ...(appointed && { appointed, hedgeIntervalMs: 0 }),
   }
   const config = { ...raftDefaults, ...batchingDefaults, ...options.raft, ...own }
@@ -59,7 +60,8 @@ export function createGroup(
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
   const storage = { ...given, compareIntervalMs }
   const { stateMachine = stateMachineBounds } = storage
-  // Clients of a group with an appointed leader open their sessions in the first group's log.
+  // A group with an appointed leader (a primary-backup keyspace) must accept sessions that are not in its own log,
+  // because its clients open their sessions in the system group.
   const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }
   return new Group({
     ...dependencies,

@@ -1,6 +1,9 @@
 import type { Entry } from '../../../protocols/raft/entry.ts'
 
-/** A retained buffer may hold this many unrelated bytes, plus as many as its commands take. */
+/**
+ * Commands stay in their original buffer, without being copied, if it holds at most this many unrelated bytes plus as
+ * many as the commands themselves take.
+ */
 const SLACK_BYTES = 256
 const SLAB_BYTES = 16 << 10
 
@@ -39,7 +42,7 @@ export class Slab {
 export const detachCommands = (commands: readonly Uint8Array[], slab?: Slab): readonly Uint8Array[] =>
   own(commands, itself, (_, data) => data, slab)
 
-/** As `detachCommands`. */
+/** Copies the commands of log entries out of buffers that mostly hold other data, as `detachCommands` does. */
 export const detachEntries = (entries: readonly Entry[], slab?: Slab): readonly Entry[] =>
   own(
     entries,

@@ -12,11 +12,14 @@ interface FlushesDependencies {
   readonly runtime: Runtime
   /** Allows the log up to this entry to be discarded, except for `keepBytes`. */
   readonly compact: (index: LogIndex, keepBytes: number) => void
-  /** Shared by all partitions of a node. */
+  /** The memory budget that all partitions of a node share. */
   readonly budget?: MemoryBudget | undefined
 }
 
-/** The change feed may retain up to this multiple of the log's normal retention. */
+/**
+ * The change feed refers to log entries instead of copying them. This limits the log that is retained for it, as a
+ * multiple of the normal retention (`logKeepBytes`).
+ */
 const FEED_LOG_FACTOR = 4
 
 /**
@@ -33,7 +36,7 @@ export class Flushes implements BudgetConsumer {
   #isClosed = false
   /** Bytes of commands applied since the last flush. */
   #logBytes = 0
-  /** Log that the last flush kept for the feed, and that the feed has dropped since. */
+  /** Bytes of the log that the last flush retained for the change feed, but that the feed no longer needs. */
   #droppedBytes = 0
 
   constructor(dependencies: FlushesDependencies) {
@@ -99,7 +102,7 @@ export class Flushes implements BudgetConsumer {
     const flushed = (durable: TablePosition): void => {
       this.#isFlushing = false
       if (!this.#isClosed) {
-        // The durable change feed still refers to the entries after `logNeededAfter`.
+        // Truncate the log, but keep the entries after `logNeededAfter`, to which the stored change feed still refers.
         compact(logNeededAfter ?? durable.index, this.#keepBytes)
         // Entries applied during the flush may be the last for a long time, so schedule their flush now.
         if (table.position.index > durable.index) this.whenDue()
@@ -129,7 +132,10 @@ export class Flushes implements BudgetConsumer {
     return (this.#dependencies.budget ?? this.#dependencies.storage).logKeepBytes
   }
 
-  /** The budget has counted the feed's own entries already. */
+  /**
+   * The maximum bytes of log that the change feed may keep from being truncated. For a partition, the feed's own size
+   * is allowed in addition to its share, because the node's memory budget already counts it.
+   */
   get #feedLogBytesMax(): number {
     const { budget, storage } = this.#dependencies
     const alone = FEED_LOG_FACTOR * storage.logKeepBytes

@@ -16,17 +16,26 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean
   readonly electionTimeoutMs: number
-  /** See `Linger`. */
+  /** The longest time that a command waits for others to be batched with it; see `Linger`. */
   readonly lingerMs: number
   /** Called when the members, their records or the leader change. */
   readonly membersChanged: () => void
   /** Asks whether a node may be removed. The response says what prevents it. */
   readonly askToLeave: MemberRequestDependencies['askToLeave']
-  /** See `LeaseShares.admit`. */
+  /**
+   * Called before the leader proposes a command, to coordinate leases between the system group and the partitions; see
+   * `LeaseShares.admit`.
+   */
   readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
-  /** The cluster's history id; see `CursorPosition`. */
+  /**
+   * The id of the cluster's history. Watch cursors contain it, so that a cursor from another cluster is recognized; see
+   * `CursorPosition`.
+   */
   readonly history: number
   readonly observer: GroupObserver
-  /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
+  /**
+   * Called in a group whose leader is appointed, when this replica could win an election and needs to be assigned a
+   * term; see `RaftConfig.appointed`.
+   */
   readonly wantsTerm?: () => void
 }

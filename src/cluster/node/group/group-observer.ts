@@ -14,6 +14,9 @@ export interface GroupObserver {
   /** Called when a message is sent to another node. */
   sent?(group: GroupId, message: Message): void
   installed?(group: GroupId, index: LogIndex): void
-  /** After `applied`: what the entry at `index` changed, expiries first. Not called for entries that changed nothing. */
+  /**
+   * Called after `applied`, with the key changes made by the entry at `index`, expiries first. It is not called for
+   * entries that changed nothing.
+   */
   changed?(group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
 }

@@ -42,8 +42,9 @@ import { TickTimer } from './time/tick-timer.ts'
 const END_MS_MAX = 2_000
 
 /**
- * Hosts one Raft group: feeds events to the pure core and performs its effects, in order, on the node's log,
- * table and network. The requests of one event-loop iteration become one proposal and one read index.
+ * Hosts one Raft group: feeds events to the Raft core, which does no I/O, and performs the core's effects, in order, on
+ * the node's log, table and network. The writes of one event-loop iteration become one proposal, and its reads share
+ * one read index.
  */
 export class Group {
   readonly id: GroupId
@@ -67,7 +68,7 @@ export class Group {
   readonly #slab: Slab | undefined
   #isStepping = false
   #isClosed = false
-  /** One counter for all requests to the core, so that a token identifies exactly one request. */
+  /** The last token that identified a request to the Raft core. All kinds of request share it, so each is unique. */
   #lastToken = 0
   readonly #memberships = new Map<LogIndex, Membership>()
   readonly #memberRequests: MemberRequests
@@ -127,7 +128,7 @@ export class Group {
     })
   }
 
-  /** The last log index at which this replica matched the others, and whether the comparison is undecided. */
+  /** The last log index at which this replica's checksum matched, and whether replicas differ with no majority. */
   get comparison(): Pick<ConsistencyChecker, 'comparedIndex' | 'isUndecided'> {
     return this.#housekeeping.comparison
   }
@@ -136,7 +137,7 @@ export class Group {
     return this.table.position.index
   }
 
-  /** The first tick sets the election timer. */
+  /** Starts the group by sending the Raft core its first tick, which sets the election timer. */
   start(): void {
     this.#step({ type: 'tick', nowMs: this.#nowMs() })
   }
@@ -171,7 +172,10 @@ export class Group {
     this.#step({ type: 'transfer-leadership', nowMs: this.#nowMs(), to })
   }
 
-  /** For a replica that has left its group: frees the rows, or the log once the rows are gone. */
+  /**
+   * Frees the storage of a replica that has left its group. One call removes its rows; a later call, once that is
+   * durable, discards its log.
+   */
   empty(): void {
     const { index, membership } = this.table.durablePosition
     const nowMs = this.#nowMs()
@@ -198,7 +202,7 @@ export class Group {
         return this.#dependencies.wake()
       case 'range':
       case 'get-many':
-        // A page of a snapshot that is held here needs no new confirmation.
+        // A later page of a range read whose snapshot is held here is served without confirming leadership again.
         if (request.consistency === 'eventual' || this.#ranges.find(request.snapshot) !== undefined) {
           return this.#tableReads.page(request, open)
         }
@@ -293,7 +297,7 @@ export class Group {
     this.watches.advance()
   }
 
-  /** See `Flushes`. */
+  /** Makes all applied entries durable in the table; see `Flushes`. */
   flush(done: () => void): void {
     this.#flushes.flush(done)
   }
@@ -309,7 +313,10 @@ export class Group {
     this.#transfers.close()
   }
 
-  /** A single voter sends no messages, and its log already batches the syncs. */
+  /**
+   * Whether to propose the waiting commands now. A single voter never waits for a larger batch: it sends no messages,
+   * and its log already batches the syncs.
+   */
   #isProposalDue(): boolean {
     const { pending, inFlight } = this.#proposals
     return pending > 0 && (this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight))
@@ -390,7 +397,7 @@ export class Group {
         this.#memberRequests.leadershipLost()
         return this.#proposals.leadershipLost()
       case 'membership':
-        // The membership of an installed snapshot came with the table.
+        // Keep the membership until its entry is applied. One from an installed snapshot is already in the table.
         if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
         return
       case 'deadline':
@@ -452,7 +459,7 @@ export class Group {
       this.#dependencies.observer.changed?.(this.id, index, changes)
   }
 
-  /** An unreadable row stops the node, because continuing without this entry would silently lose it. */
+  /** Applies a command. An unreadable row stops the node, because continuing would silently lose this entry. */
   #applyCommand(data: Uint8Array, position: TablePosition): CommandResult {
     try {
       return this.stateMachine.apply(data, position)

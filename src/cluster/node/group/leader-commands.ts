@@ -12,15 +12,15 @@ export interface LeaderDuty {
 }
 
 /**
- * Commands that the leader proposes on its own, batched for the next iteration. There is no response: a duty
- * checks the applied state and proposes again if necessary.
+ * Collects the commands that the leader's background tasks propose, and batches them for the next event-loop iteration.
+ * They get no response: each task checks the applied state and proposes again if necessary.
  */
 export class LeaderCommands {
   readonly #protocolVersion: () => number
   readonly #wake: () => void
   #pending: Uint8Array[] = []
 
-  /** `wake` schedules an iteration. */
+  /** `wake` schedules an event-loop iteration of the group, in which the collected commands are proposed. */
   constructor(protocolVersion: () => number, wake: () => void) {
     this.#protocolVersion = protocolVersion
     this.#wake = wake
@@ -30,7 +30,7 @@ export class LeaderCommands {
     return this.#pending.length > 0
   }
 
-  /** Whether every member can apply it. */
+  /** Whether the cluster's protocol version includes this kind of command, so that every member can apply it. */
   isKnown(kind: Command['kind']): boolean {
     return versionOf(kind) <= this.#protocolVersion()
   }

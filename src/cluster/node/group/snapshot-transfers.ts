@@ -5,7 +5,7 @@ import type { RaftEvent } from '../../../protocols/raft/event.ts'
 import type { SnapshotMeta } from '../../../protocols/raft/message.ts'
 import type { SnapshotReceiver, Table, TableSnapshot } from '../../storage/table/table.ts'
 
-/** `nowMs` is added by the group. */
+/** A Raft event without its `nowMs` field, which the group adds when it passes the event to the Raft core. */
 type Timeless<Event> = Event extends { nowMs: number } ? Omit<Event, 'nowMs'> : never
 export type TransferEvent = Timeless<
   Extract<
@@ -54,8 +54,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Opens the snapshot right after a self-contained flush. After any other flush, the change feed refers to
-   * this node's log.
+   * Flushes the table so that it does not depend on the log, and then opens a snapshot of it for a follower. After an
+   * ordinary flush, the table's change feed refers to this node's log, which the follower does not have.
    */
   #open(to: NodeId, chunk: number): void {
     this.done(to)
@@ -64,7 +64,8 @@ export class SnapshotTransfers {
     this.#flush(() => {
       if (this.#opening.get(to) !== opening) return
       this.#opening.delete(to)
-      // An empty snapshot is useless. The core will ask again.
+      // Nothing is durable in the table yet, so a snapshot would be useless. Report a failure; the Raft core will ask
+      // again.
       if (this.#table.durablePosition.index === 0) return this.#step({ type: 'snapshot-read-failed', to })
       mark('node/snapshot-sent')
       const snapshot = this.#table.openSnapshot()

@@ -11,7 +11,7 @@ import type { NodeStatus, PartitionsStatus } from './status.ts'
 
 interface Described {
   readonly options: NodeOptions
-  /** The group whose view is described. */
+  /** The Raft group whose state (leader, term and log indexes) the status reports. */
   readonly group: Group
   readonly groups: number
   readonly runtime: Runtime

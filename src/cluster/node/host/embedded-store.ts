@@ -30,7 +30,8 @@ class LocalTransport implements Transport {
   }
 
   watch(request: WatchRequest, received: WatchReceiver, ended: (reason: ErrorResponse) => void): OpenWatch {
-    // There is no other node to fail over to.
+    // These errors end the watch instead of being retried, because an in-process client has no other node to fail over
+    // to.
     const isFinal = ({ code }: ErrorResponse): boolean => code === 'closed' || code === 'not-leader'
     return this.#node.watch(
       request,
@@ -49,7 +50,8 @@ class LocalTransport implements Transport {
 }
 
 /**
- * The key-value port of a node in this process. Closing the store leaves the node running, unless `onClose` stops it.
+ * Creates a key-value store that is served by a node in this process. Closing the store leaves the node running, unless
+ * `onClose` stops it.
  *
  * ```ts
  * const store = embeddedStore(runtime, node)

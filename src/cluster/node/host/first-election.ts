@@ -4,14 +4,14 @@ import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 const POLL_MS = 5
-/** After this time, the normal election timeout takes over. */
+/** How long a new group tries to hold its first election early. After that, the normal election timeout takes over. */
 const GIVE_UP_MS = 5_000
 
 /**
- * A new group has no leader to wait for, so its `first` member campaigns as soon as it reaches a majority, instead of
- * after an election timeout. It uses pre-vote, and yields if another node was faster. If `first` is not a voter yet,
- * another member campaigns. With `begunIn`, the group is a successor of another one: its nodes start only after copying
- * the rows, so the request is repeated until they respond.
+ * Starts a new Raft group's first election early. There is no leader to wait for, so the member `first` campaigns as
+ * soon as it can reach a majority, instead of after an election timeout. It uses pre-vote, and yields if another node
+ * was faster. If `first` is not a voter yet, another member campaigns. `begunIn` is the initial term of a group created
+ * by a split: its nodes start only after copying their rows, so the vote request is repeated until they respond.
  */
 export function hastenFirstElection(
   runtime: Runtime,

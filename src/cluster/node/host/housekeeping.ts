@@ -31,7 +31,7 @@ export interface HousekeepingDependencies {
   readonly storage: StorageOptions
   /** The highest protocol version that this node supports. */
   readonly protocolVersion: number
-  /** The protocol version of the first group. */
+  /** The cluster's protocol version, as recorded in the system group. */
   readonly clusterVersion: () => number
   /** Called when the cluster's protocol version is raised. */
   readonly protocolRaised: () => void
@@ -41,7 +41,10 @@ export interface HousekeepingDependencies {
   readonly wake: () => void
 }
 
-/** The timeout for the first report of the next comparison, at which undecided differences are reported. */
+/**
+ * How long a node waits for the leader's verdict on its checksum, in addition to the interval between comparisons. If
+ * the checksums differ without a majority, the verdict comes only when the next comparison's first report arrives.
+ */
 const NEXT_REPORT_MS_MAX = 30_000
 
 /** A group's background duties: raising its protocol version, and checking its replicas for consistency. */
@@ -106,7 +109,7 @@ export class Housekeeping implements LeaderDuty {
     return this.#commands.take(logTimeMs)
   }
 
-  /** Called on every node when one of the leader's own commands is applied. */
+  /** Called on every node when a command that the leader proposed for housekeeping is applied. */
   applied({ data, index }: Entry): void {
     const command = decodeCommand(data)
     if (command.kind === 'raise-protocol') this.#dependencies.protocolRaised()

@@ -10,7 +10,10 @@ export class IterationScheduler {
   #runIteration: (() => void) | undefined
   #isQuiet = (): boolean => false
   #isDue = false
-  /** An iteration that requests the next one has interrupted long work, so sockets and timers must run first. */
+  /**
+   * True while the deferred work at the end of an iteration runs. If that work requests another iteration, it has
+   * interrupted a long task, so sockets and timers must get to run first.
+   */
   #isEnding = false
   readonly #run = (): void => this.#take()
 

@@ -32,7 +32,9 @@ export function whenHandedOver(runtime: Runtime, groups: readonly Group[], done:
   check()
 }
 
-/** Each member's match index as the leader knows it; empty on other nodes. */
+/**
+ * Each member's match index (the last log entry known to be replicated to it). Empty unless this node is the leader.
+ */
 function matchIndexes(raft: Raft): ReadonlyMap<NodeId, LogIndex> {
   return new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
 }

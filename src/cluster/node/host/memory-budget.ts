@@ -1,14 +1,19 @@
 import type { StorageOptions } from './node-options.ts'
 
-/** All partitions of a node together may use this multiple of the first group's limits. */
+/**
+ * All partitions of a node together may use this multiple of the memory and log limits that apply to the system group.
+ */
 const SHARES = 2
 /** Maximum concurrent flushes. Others wait, because flushes share the disk with the log's syncs. */
 const FLUSHES_MAX = 2
-/** The partitions are recounted each time this fraction of `flushBytesMax` has been applied. */
+/**
+ * The partitions' memory use is recounted each time they have applied commands totaling this fraction of
+ * `flushBytesMax`.
+ */
 const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
 
-/** The interface of a partition to the budget. */
+/** What the node's memory budget needs from a partition to measure it and make it free memory. */
 export interface BudgetConsumer {
   readonly isFlushing: boolean
   readonly unflushedBytes: number
@@ -16,7 +21,9 @@ export interface BudgetConsumer {
   readonly logBytes: number
   readonly feedBytes: number
   flush(done: () => void): void
-  /** Returns a function that drops the changes currently in the feed. */
+  /**
+   * Marks the current end of the partition's change feed. Returns a function that drops all changes up to that mark.
+   */
   markFeed(): () => void
 }
 
@@ -27,7 +34,8 @@ export class MemoryBudget {
   readonly #due = new Set<BudgetConsumer>()
   readonly #flushing = new Set<BudgetConsumer>()
   /**
-   * The ends of all feeds at earlier counts. The node's oldest changes are dropped first, whichever partition has them.
+   * One element per past recount, oldest first: for each partition, a function that drops the changes that its feed
+   * held then. This lets the node drop its oldest changes first, whichever partition has them.
    */
   readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0
@@ -37,13 +45,15 @@ export class MemoryBudget {
     this.#storage = storage
   }
 
-  /** Whether the tables have fallen so far behind that writes are rejected. */
+  /**
+   * Whether the partitions hold so much data that is not yet flushed to their tables that new writes must be rejected.
+   */
   get isFull(): boolean {
     this.#isFull &&= sumOf([...this.#consumers], 'unflushedBytes') >= this.#storage.unflushedBytesMax
     return this.#isFull
   }
 
-  /** How much log each partition keeps behind its table. */
+  /** The bytes of already flushed log that each partition retains, so that a lagging follower needs no snapshot. */
   get logKeepBytes(): number {
     return Math.floor(this.#storage.logKeepBytes * Math.min(1, SHARES / this.#consumers.size))
   }
@@ -66,7 +76,10 @@ export class MemoryBudget {
     this.#flushNext()
   }
 
-  /** Recounts the memory if that is due. Call it between entries. */
+  /**
+   * Recounts the partitions' memory use and enforces the limits, if enough bytes were applied since the last count. It
+   * must not be called while a log entry is being applied.
+   */
   countWhenDue(): void {
     const { flushBytesMax, unflushedBytesMax, feedsBytesMax } = this.#storage
     if (this.#uncountedBytes < flushBytesMax * COUNT_EVERY) return

@@ -26,7 +26,7 @@ export interface NodeOptions {
    * send a snapshot. `members` gives its own address and the first addresses to contact.
    */
   readonly join?: boolean
-  /** Raft groups on this node's one log; group 0 is the system group, which holds all keyspaces. */
+  /** The number of Raft groups that share this node's log. Group 0 is the system group, which holds all keyspaces. */
   readonly groupCount?: number
   readonly openTables: (done: (error: Error | undefined, tables: TableStore | undefined) => void) => void
   /** The highest protocol version that this node supports. Only upgrade tests override `PROTOCOL_VERSION_MAX`. */
@@ -39,7 +39,7 @@ export interface NodeOptions {
 
 /** Identifies the clients that connect to this node. */
 export interface CallerSource {
-  /** Undefined for a member, and for a client with full access. */
+  /** Identifies the user of a connection. Undefined for a cluster member, and for a client with full access. */
   callerOf(from: Endpoint): Caller | undefined
   /** Sets the handler for each new restricted client. */
   onCaller(arrived: (from: Endpoint, caller: Caller) => void): void
@@ -64,14 +64,17 @@ export interface StorageOptions {
   readonly flushLogBytesMax: number
   /** The maximum time from a change to its flush. It is long, because flushes delay the log's syncs. */
   readonly flushIntervalMs: number
-  /** How much log is kept behind the flushed table, so that a briefly absent follower needs no snapshot. */
+  /**
+   * The bytes of already flushed log that are retained, so that a briefly absent follower can catch up without a
+   * snapshot.
+   */
   readonly logKeepBytes: number
   /** Unflushed bytes at which writes are refused until the table has caught up. */
   readonly unflushedBytesMax: number
   /** The total size of the recent changes that all partitions of the node keep for watches. */
   readonly feedsBytesMax: number
   readonly segmentBytes: number
-  /** The interval at which members compare their rows. */
+  /** The interval at which members compare checksums of their rows, to detect a diverged replica. */
   readonly compareIntervalMs: number
   /** How long leaderless keyspaces keep tombstones. It must exceed the longest message delay. */
   readonly forgetAfterMs: number

@@ -46,7 +46,7 @@ import type { NodeStatus } from './status.ts'
 
 /** The timeout for announcing this node's address, after which it retries. */
 const ANNOUNCE_TIMEOUT_MS = 2_000
-/** The timeout for one decision about partitions. An unanswered one is decided again. */
+/** The timeout for one commit that changes a partition map. If it gets no response, the change is planned again. */
 const PLAN_TIMEOUT_MS = 2_000
 
 /**
@@ -68,7 +68,8 @@ export function openNode(
     try {
       node = new EmbeddedNode(runtime, scheduler, options, recovered, observer)
     } catch (problem) {
-      // A row is damaged, or was written by a newer version.
+      // A `DureError` here means that a row is damaged or was written by a newer version, and is reported to the
+      // caller. Any other error is a bug.
       if (!(problem instanceof DureError)) throw problem
       return recovered.log.close(() => recovered.tables.close(() => done(problem, undefined)))
     }
@@ -258,7 +259,10 @@ export class EmbeddedNode {
     this.#partitions.start()
   }
 
-  /** The first group holds the partition maps and all keyspaces that are not split. */
+  /**
+   * The Raft groups on this node. The first is the system group, which holds the partition maps and all keyspaces that
+   * are not split.
+   */
   get groups(): readonly Group[] {
     return this.#groups.all
   }
@@ -277,7 +281,7 @@ export class EmbeddedNode {
     return this.#open.size
   }
 
-  /** The node's status from the first group's point of view. */
+  /** The node's status, with the leader, term and log indexes of the system group. */
   get status(): NodeStatus {
     return this.#statusOf(groupId(0))
   }
@@ -311,7 +315,7 @@ export class EmbeddedNode {
     return this.#leaderless.statistics
   }
 
-  /** The totals over all groups. */
+  /** The watch statistics, summed over all groups on this node. */
   get watchStatistics(): WatchStatistics {
     return sumStatistics(this.#groups.all.map(({ watches }) => watches.statistics))
   }
@@ -358,7 +362,10 @@ export class EmbeddedNode {
     this.#formatMarker.close(() => this.#log.close(() => this.#tables.close(done)))
   }
 
-  /** Stops permanently, because this node's responses and votes may be wrong. */
+  /**
+   * Stops serving permanently after this node's rows were found to differ from the majority's, because its responses
+   * and votes may be wrong.
+   */
   #stopServing(index: LogIndex): void {
     this.#dispatcher.close()
     const message = divergedReplicaMessage(`, which was found at entry ${index} of the log`)

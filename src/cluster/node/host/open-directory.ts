@@ -19,7 +19,7 @@ import { embeddedStore } from './embedded-store.ts'
 import { type EmbeddedNode, openNode } from './node.ts'
 
 const SELF = nodeId(1)
-/** There are no other voters to wait for. */
+/** The election timeout is very short, because a single node has no other voters to wait for. */
 const ELECTION_TIMEOUT_MS = 10
 
 /** A store that runs its own node, and can therefore be backed up in this process. */
@@ -30,15 +30,16 @@ export interface DirectoryStore extends ClientStore {
 /**
  * A single-process store in a directory: a one-node cluster that listens on no port.
  *
- * Guarantee: that of the embedded engine, with one disk as the majority. Errors: `data-directory` if another process
- * holds the directory or it belongs to a cluster node, `corrupt`, `disk`.
+ * It has the guarantees of a Dure cluster, except that a write is durable on only one disk. Errors: `data-directory` if
+ * another process holds the directory or it belongs to a cluster node, `corrupt`, `disk`.
  */
 export async function openDirectory(
   directory: string,
   logger: Logger = nodeTime.logger,
 ): Promise<DirectoryStore> {
   const shared = await shareDirectory(directory)
-  // Earlier releases let `dure up` start a cluster here. The program keeps its own data.
+  // Earlier releases let `dure up` start a cluster in a directory that already held a single-process store. If the
+  // directory has both, warn, and use the single-process data.
   if (await shared.holdsCluster()) {
     const message = `${bothKinds(directory)}. This process uses the data of the single process`
     logger.warn({ event: 'ambiguous-directory', where: directory }, message)
@@ -54,9 +55,9 @@ export const embeddedClusterId = (neverUsed: string): string => `${EMBEDDED}-${n
 /** A directory that several stores of this process share. */
 export interface SharedDirectory {
   open(onClose?: () => Promise<void>): DirectoryStore
-  /** Whether `dure up` has also started a cluster in it. */
+  /** Whether `dure up` has also started a local cluster in this directory. */
   holdsCluster(): Promise<boolean>
-  /** Call it after closing its stores. */
+  /** Stops the directory's node. Call it after closing all stores that were opened on it. */
   close(): Promise<void>
 }
 
@@ -80,7 +81,8 @@ export async function shareDirectory(
           },
         ),
       holdsCluster: () =>
-        // The directory was listed a moment ago, and an error now would only cost a warning.
+        // Treat a failure to list the directory as "no cluster". It was listed a moment ago, and a wrong answer only
+        // suppresses a warning.
         new Promise((resolve) =>
           runtime.disk.list('.', (error, names) => resolve(!error && holdsLocalCluster(names))),
         ),
@@ -116,7 +118,8 @@ function openOnlyNode(runtime: Runtime, directory: string, clusterId: string): P
         clusterId,
         nodeId: SELF,
         members: [{ node: SELF, address: '' }],
-        // A single node has no peers that a forgotten vote could mislead.
+        // Always allow initializing an empty directory. In a cluster that is unsafe, because the node may have
+        // forgotten its vote, but a single node has no peers to mislead.
         initialize: true,
         openTables: (done) =>
           openLmdbTables(

@@ -11,7 +11,7 @@ export interface NodeStatus {
   readonly leader_id: number | null
   readonly commit_index: number
   readonly applied_index: number
-  /** Applied and durable in the table. The log is truncated no further than this. */
+  /** The last log index that is applied and durable in the table. The log is never truncated beyond it. */
   readonly durable_index: number
   readonly last_index: number
   readonly log_bytes: number
@@ -40,11 +40,13 @@ export interface KeyspaceStatus {
   readonly name: string
   /** Nodes that really store each key. Fewer than the keyspace's `copies` if the cluster is too small. */
   readonly replicas: number
-  /** Says which guarantee holds instead of the configured one; null if the keyspace has all its replicas. */
+  /**
+   * A warning that says which guarantee holds instead of the configured one; null if the keyspace has all its replicas.
+   */
   readonly warning: string | null
 }
 
-/** Partitions are listed by ID. */
+/** The partitions of split keyspaces as one node sees them. The lists contain partition IDs. */
 export interface PartitionsStatus {
   /** The number of partitions in the whole cluster. */
   readonly total: number
@@ -59,8 +61,8 @@ export interface MemberStatus {
   readonly node_id: number
   readonly role: 'voter' | 'learner'
   readonly peer_address: string
-  /** Empty if unknown. */
+  /** The member's HTTP address; empty if unknown. */
   readonly http_address: string
-  /** As the leader knows it; null on other nodes. */
+  /** The last log index known to be replicated to this member. Only the leader knows it; it is null on other nodes. */
   readonly match_index: number | null
 }

@@ -23,9 +23,9 @@ export interface AddressBookDependencies {
 }
 
 /**
- * The addresses of the other members. Replicated addresses take precedence over the startup ones, which may be stale.
- * The startup addresses are tried too, because a whole cluster may have moved while it was down. A node whose address
- * differs from the replicated one announces it.
+ * Tracks the addresses of the other members. Addresses stored in the Raft log take precedence over those given at
+ * startup, which may be stale. The startup addresses are tried too, because a whole cluster may have moved while it was
+ * down. If this node's address differs from the stored one, it asks the leader to update it.
  */
 export class AddressBook {
   readonly #dependencies: AddressBookDependencies
@@ -41,8 +41,9 @@ export class AddressBook {
   }
 
   /**
-   * The reason to stop, if the cluster has removed this node. A node that learns this while running continues until
-   * another member refuses it: until the others know, they may need its vote to find out.
+   * The reason for this node to stop, if the cluster has removed it. A node that learns of its removal while running
+   * keeps going until another member refuses its connection, because the others may need its vote to learn of the
+   * removal themselves.
    */
   get removal(): string | undefined {
     const { members, self } = this.#dependencies
@@ -103,7 +104,8 @@ export class AddressBook {
       force: false,
     }
     request(asked, (response) => {
-      // An accepted change may take a moment to be applied here, and a rejected one is retried.
+      // Check the address again after a delay: an accepted address change may take a moment to be applied on this node,
+      // and a rejected one must be retried.
       runtime.timer(ANNOUNCE_AGAIN_MS, () => {
         this.#isAnnouncing = false
         if (response.status === 'done' || response.status === 'error') this.announceWhenNeeded()

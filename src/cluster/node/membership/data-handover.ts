@@ -33,11 +33,16 @@ import { ReplicaMap } from './replica-map.ts'
 
 const RESPONSE_MS_MAX = 1_000
 const RETRY_INTERVAL_MS = 300
-/** The retry delay of a refusal that needs an operator. It exceeds a call's timeout, so the caller gets the refusal at once. */
+/**
+ * The `retryAfterMs` of a refused removal that only an operator can unblock. It exceeds a call's timeout, so the client
+ * reports the refusal at once instead of retrying.
+ */
 const OPERATOR_NEEDED_MS = 60_000
-/** A connected node that the leader has heard from within this time is slow, not dead. */
+/**
+ * A connected node counts as dead only if the leader has not heard from it for this long. Until then it is merely slow.
+ */
 const SILENT_MS_MIN = 3_000
-/** The number of removals whose losses are remembered. */
+/** The number of recent member removals for which the cluster remembers what data was lost. */
 const REMOVALS_MAX = 32
 
 interface DataHandoverDependencies {
@@ -52,11 +57,11 @@ interface DataHandoverDependencies {
   readonly areReplicasMoving: () => boolean
   /** Starts to move the partitions away from a node, and reports those that remain. */
   readonly movePartitions: (node: NodeId, reply: (problem?: string) => void) => void
-  /** Reports the split keyspaces that would have a partition without a majority. */
+  /** Reports the split keyspaces in which some partition would have no reachable majority without this node. */
   readonly strandedBy: (node: NodeId, reply: (keyspaces: readonly string[]) => void) => void
 }
 
-/** Each member's response; undefined for one that did not respond. */
+/** Each member's report on its progress in moving replicas; undefined for a member that did not respond. */
 type Survey = ReadonlyMap<NodeId, TransitionStatus | undefined>
 
 type Progress =
@@ -91,7 +96,10 @@ export class DataHandover {
     return { lost, weakened: this.replicas.weakenedWithout(node) }
   }
 
-  /** Replies without an argument when the member may be removed. */
+  /**
+   * Advances the handover of a member's data. Calls `reply` without an argument if the member may now be removed, and
+   * otherwise with the reason why not.
+   */
   askToLeave({ node, force }: MemberRequest, reply: (refused?: ErrorResponse) => void): void {
     const { system, movePartitions, strandedBy } = this.#dependencies
     const afterPartitions = (go: (lost: readonly KeyspaceLoss[]) => void): void => {
@@ -123,7 +131,10 @@ export class DataHandover {
     })
   }
 
-  /** Serves a request made by `departureRequest`. Returns false for any other request. */
+  /**
+   * Serves a request to drain a node, cancel a drain or report on a removal (see `departureRequest`). Returns false for
+   * any other request.
+   */
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     if (request.kind !== 'keyspace' || request.name !== DEPARTURES_NAME) return false
     const { system, self, router, wake, addressOf } = this.#dependencies
@@ -141,7 +152,8 @@ export class DataHandover {
         ),
       )
     } else if (request.changes === 'report') {
-      // A removed node may never apply its own removal.
+      // Report only once this node has applied the removal. The removed node itself is an exception, because it may
+      // never apply its own removal.
       const isApplied = node === self || this.replicas.isRemoved(node)
       const behind = `node ${self} has not applied the removal of node ${node} yet: ask again in a moment`
       reply(isApplied ? json(this.removalOf(node)) : later(behind, 20))
@@ -209,7 +221,9 @@ export class DataHandover {
         const blocked = this.#obstacle(node, survey)
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
-          // One ring change at a time: a node that restarts remembers only the settled ring and the current one.
+          // Wait while replicas are still moving, so that the consistent hashing ring changes one step at a time. A
+          // node that restarts remembers only two rings: the last one whose replicas were complete, and the current
+          // one.
           if (leaderless.length > 0 && areReplicasMoving()) return done({ state: 'moving', keyspaces })
           return this.#write({ leaving: [...leaving, node] }, fail, () =>
             keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),
@@ -280,7 +294,7 @@ export class DataHandover {
     wake()
   }
 
-  /** A new leader may not have applied the latest map. After a linearizable read it has. */
+  /** Calls `go` after a linearizable read, which ensures that a new leader has applied the latest replica placement. */
   #whenCurrent(fail: (error: ErrorResponse) => void, go: () => void): void {
     const { ask, system } = this.#dependencies
     ask({ kind: 'get', key: leavingMembersKey, consistency: 'strong' }, RESPONSE_MS_MAX, (response) => {
@@ -289,7 +303,7 @@ export class DataHandover {
     })
   }
 
-  /** Updates the row, provided that it is unchanged since this node applied it. */
+  /** Updates the row that lists the leaving members, provided that it has not changed since this node applied it. */
   #write(change: Partial<LeavingMembers>, fail: (error: ErrorResponse) => void, done: () => void): void {
     const { ask, system } = this.#dependencies
     const next = { ...this.#leavingMembers, ...change }

@@ -20,12 +20,12 @@ export interface LeaderView {
   isReachable(node: NodeId): boolean
   /** Whether leaderless keyspaces are being redistributed among the members. */
   readonly areReplicasMoving: boolean
-  /** How many entries the node lags behind our log, and whether it is close enough to vote. */
+  /** How many entries the node lags behind the leader's log, and whether it is close enough to become a voter. */
   lagOf(node: NodeId): { readonly entries: number; readonly isCaughtUp: boolean }
   matchOf(node: NodeId): number
   /** Whether the node is known to lag too far to lead soon. */
   isFarBehind(node: NodeId): boolean
-  /** The last term in which this node saw it lead, or 0. */
+  /** The last term in which this leader saw `node` as the leader, or 0. */
   lastTermLedBy(node: NodeId): number
 }
 
@@ -118,8 +118,8 @@ function promote(request: MemberRequest, view: LeaderView): Decision {
   }
   const { entries, isCaughtUp } = view.lagOf(node)
   const { versions, protocolVersion } = view
-  // Dure 0.1.0 accepts snapshots of newer protocol versions and continues by its own rules, so its rows may then be
-  // wrong.
+  // Never promote a node that does not support the cluster's protocol version. A Dure 0.1.0 node accepts snapshots of
+  // newer versions and then applies entries by its old rules, so its rows may be wrong.
   if (versions !== undefined && versions.protocol < protocolVersion) {
     return refuse(
       `asked to promote node ${node}, which runs Dure ${versions.dure} and supports protocol version ${versions.protocol}, while the cluster uses ${protocolVersion}: remove it, and add a node of Dure ${DURE_VERSION} under another id`,
@@ -178,9 +178,9 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
 }
 
 /**
- * Sorts the better successor first. A member that led recently may have stepped down because it is to be removed as
- * well. Two such members would pass leadership back and forth, so the voter that has not led for the longest time is
- * preferred.
+ * Orders candidates to take over leadership, the best first. A member that led recently may have stepped down because
+ * it is to be removed as well. Two such members would pass leadership back and forth, so the voter that has not led for
+ * the longest time is preferred.
  */
 const compareSuccessors = (a: NodeId, b: NodeId, view: LeaderView): number =>
   Number(view.isFarBehind(a)) - Number(view.isFarBehind(b)) ||
@@ -216,7 +216,7 @@ function wasRemoved({ node, removedAt }: MemberRecord, view: LeaderView): string
   return `node ${node} was removed at entry ${removedAt}, and an id is never used again: add it with an empty directory under another id, for example dure member add ${free}`
 }
 
-/** Proposes a step, with the request's addresses if it has any. */
+/** Builds the decision to propose a membership change, with the node's addresses if the request has any. */
 function propose({ node, peerAddress, httpAddress }: MemberRequest, step: MembershipStep): Decision {
   const context =
     peerAddress === '' ? {} : { context: encodeAddresses([{ node, peer: peerAddress, http: httpAddress }]) }

@@ -30,8 +30,8 @@ export interface DirectoryReport {
   readonly term: Term
   readonly lastIndex: LogIndex
   /**
-   * The term of its last entry. The node with the highest one, and then the highest index, has the most acknowledged
-   * writes.
+   * The term of the node's last log entry. The node with the highest such term, and then the highest last index, has
+   * the most acknowledged writes.
    */
   readonly lastTerm: Term
   /** The last index that it knew to be committed. */
@@ -102,7 +102,8 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       nodeId: self,
       formerClusterIds: [...(identity.formerClusterIds ?? []), identity.clusterId],
     }
-    // The rows may be of the newest protocol version, and the new cluster uses it as soon as it starts.
+    // Write the identity in the newest directory format, which older releases refuse: the rows may be of the newest
+    // protocol version, and the new cluster uses that version as soon as it starts.
     const identityBytes = encodeIdentity(renamed, IDENTITY_FORMAT_MAX)
     writeIdentity(options.runtime.disk, identityBytes, (identityError) => {
       if (identityError !== undefined) return fail(identityError)
@@ -111,8 +112,8 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       const next = (): void => {
         const group = left.shift()
         if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
-        // Start beyond the main log's last index, because it includes the index gaps of earlier recoveries, which an
-        // empty replica does not know of.
+        // Restart every group's log beyond the system group's last index. That index includes the jumps made by earlier
+        // recoveries, which an empty replica's own log does not reflect.
         group.becomeOnlyVoter(recovered.log, self, system.content.lastIndex, next)
       }
       next()
@@ -120,7 +121,10 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
   })
 }
 
-/** Places every keyspace on this node alone, and records what is missing for `dure keyspace lost`. */
+/**
+ * Rewrites the placement of every keyspace so that this node alone holds it, and records the missing data for `dure
+ * keyspace lost`.
+ */
 function updateMap(
   { identity: { nodeId: self }, system, inventory }: OpenedNode,
   clusterId: string,
@@ -131,14 +135,17 @@ function updateMap(
       placementKey(name),
       encodePlacement(placementInNewCluster(placement, { clusterId, copies: [self] })),
     )
-  // Otherwise reads and writes would wait for the replicas on the former members.
+  // Record this node as the only member that holds the leaderless keyspaces. Otherwise reads and writes would wait for
+  // replicas on the former members.
   if (system.stateMachine.keyspaces.all.size > 0) system.put(stableMembersKey, String(self))
-  // If this node was drained, it would hand all replicas to the first member that is added.
+  // Clear the lists of leaving and drained nodes. If this node stayed on them, it would hand all its replicas to the
+  // first member that is added.
   system.put(leavingMembersKey, undefined)
   system.put(drainedKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
-    // The record uses epoch 0, which cannot collide with the epoch of any primary.
+    // Store the record of lost data under epoch 0, which no primary ever has, so that it cannot overwrite the record of
+    // a failover.
     system.put(lostKey(name, 0, self), JSON.stringify(lost))
   }
 }

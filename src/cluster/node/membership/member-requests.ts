@@ -13,7 +13,7 @@ import type { StateMachine } from '../state-machine/state-machine.ts'
 import { decideMembership, type LeaderView } from './decide-membership.ts'
 import type { Versions } from './upgrade/request-versions.ts'
 
-/** How long a request waits for the previous change before it is rejected with the reason. */
+/** How long a membership request waits for the previous membership change to finish before it is rejected. */
 const WAIT_MS_MAX = 500
 /** A learner that is this close to the leader's log may become a voter without delaying commits. */
 const LAG_ENTRIES_MAX = 1_000
@@ -48,7 +48,7 @@ interface Waiting {
   readonly request: MemberRequest
   readonly open: OpenRequest
   readonly sinceMs: number
-  /** The versions of the node to be promoted, if it responded. */
+  /** The Dure release and protocol version of the node to be promoted, if it responded. */
   readonly versions: Versions | undefined
 }
 
@@ -62,7 +62,10 @@ export class MemberRequests {
   readonly #appended = new Map<LogIndex, { readonly term: Term; readonly open: OpenRequest }>()
   readonly #removals = new WeakSet<OpenRequest>()
   #waiting: Waiting[] = []
-  /** Our last log index at the recent time when each learner was first found to lag. */
+  /**
+   * For each lagging learner, a recent sample of the leader's last log index and its time. A learner that reaches that
+   * index soon enough counts as caught up.
+   */
   readonly #lagSamples = new Map<NodeId, { readonly lastIndex: number; readonly atMs: number }>()
   readonly #lastTermsLed = new Map<NodeId, Term>()
   #lastToken = 0
@@ -107,7 +110,10 @@ export class MemberRequests {
     this.#dependencies.propose(change, token)
   }
 
-  /** Decides as many waiting requests as possible. Called once per iteration, because it steps the core. */
+  /**
+   * Decides as many waiting membership requests as possible. It is called once per event-loop iteration of the group,
+   * because it feeds events to the Raft core.
+   */
   runIteration(): void {
     while (this.#waiting.length > 0) {
       const { raft, open } = this.#dependencies
@@ -124,7 +130,10 @@ export class MemberRequests {
     }
   }
 
-  /** Returns true if the token is one of ours. */
+  /**
+   * Called when the Raft core has appended a proposal to the log. Returns true if `token` belongs to a membership
+   * change.
+   */
   appended(token: number, index: LogIndex, term: Term): boolean {
     const open = this.#proposed.get(token)
     if (open === undefined) return false
@@ -134,7 +143,7 @@ export class MemberRequests {
     return true
   }
 
-  /** Returns true if the token is one of ours. */
+  /** Called when the Raft core has refused a proposal. Returns true if `token` belongs to a membership change. */
   refused(token: number, reason: RefusalReason): boolean {
     const open = this.#proposed.get(token)
     if (open === undefined) return false
@@ -154,12 +163,18 @@ export class MemberRequests {
     this.#finish(appended.open, { status: 'done' })
   }
 
-  /** Called on every member, so that the next leader knows its predecessors. */
+  /**
+   * Records which node leads a term. It is called on every member, so that a future leader knows which nodes led
+   * recently.
+   */
   heardOfLeader(leader: NodeId, term: Term): void {
     this.#lastTermsLed.set(leader, term)
   }
 
-  /** The appended changes may still commit. The caller finds out by retrying. */
+  /**
+   * Called when this node loses leadership. Membership changes that are already in the log may still commit, so their
+   * outcome is unknown; the caller finds out by retrying.
+   */
   leadershipLost(): void {
     if (this.#waiting.length > 0) this.#dependencies.wake()
     this.#lagSamples.clear()
@@ -172,8 +187,9 @@ export class MemberRequests {
   }
 
   /**
-   * A removed node may be destroyed as soon as the caller has `done`. The commit index reaches the disk lazily, so a leader that crashed
-   * then would restart with the old membership, and could need that node's vote. Therefore the new membership is flushed first.
+   * Flushes the new membership to disk, and only then responds to the request. A removed node may be destroyed as soon
+   * as the caller has the response. The commit index reaches the disk lazily, so without the flush, a leader that
+   * crashed then would restart with the old membership, and could need that node's vote.
    */
   #finish(open: OpenRequest, response: Response): void {
     const { runtime, flush, wake } = this.#dependencies
@@ -190,7 +206,7 @@ export class MemberRequests {
   #waitOn(first: Waiting): void {
     const leftMs = first.sinceMs + WAIT_MS_MAX - this.#nowMs()
     if (leftMs > 0) {
-      // The timer is only a fallback, because applying an entry triggers an iteration earlier.
+      // Wake up when the waiting request's time runs out. Normally an applied entry triggers the next check earlier.
       this.#timer ??= this.#dependencies.runtime.timer(leftMs, () => {
         this.#timer = undefined
         this.#dependencies.wake()
@@ -223,8 +239,8 @@ export class MemberRequests {
     const followers = new Map(raft.progress.map((progress) => [progress.id, progress]))
     const wasHeard = (node: NodeId): boolean =>
       nowMs - (followers.get(node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY) < electionTimeoutMs
-    // Both checks are needed: a node that just crashed was heard recently but has no connection, and a paused one still
-    // has its connection.
+    // A node is reachable only if it was heard from recently and is connected. A node that just crashed meets only the
+    // first condition, and a paused one only the second.
     const isReachable = (node: NodeId): boolean =>
       node === raft.id || (wasHeard(node) && runtime.network.isReachable(endpoint(node)))
     return {
@@ -238,7 +254,8 @@ export class MemberRequests {
       matchOf: (node) => followers.get(node)?.matchIndex ?? 0,
       isFarBehind: (node) => {
         const { state, matchIndex = 0 } = followers.get(node) ?? {}
-        // A new leader does not know the others' match indexes yet.
+        // A match index of 0 does not count as far behind, because a new leader does not know the others' match indexes
+        // yet.
         return state === 'snapshot' || (matchIndex > 0 && raft.lastIndex - matchIndex > LAG_ENTRIES_MAX)
       },
       lastTermLedBy: (node) => this.#lastTermsLed.get(node) ?? 0,
@@ -255,7 +272,10 @@ export class MemberRequests {
     }
   }
 
-  /** Whether the node now holds everything that our log had at the last sample, less than a second ago. */
+  /**
+   * Whether a learner has caught up with where the leader's log ended at the last sample, taken less than a second ago.
+   * If there is no such sample, it takes one and returns false.
+   */
   #isInTime(node: NodeId, matchIndex: number): boolean {
     const nowMs = this.#nowMs()
     const sample = this.#lagSamples.get(node)

@@ -13,7 +13,10 @@ import type { Group } from '../group/group.ts'
 import type { KeyspaceStatus } from '../host/status.ts'
 import { staying } from '../state-machine/leaving-members.ts'
 
-/** Where the replicas of leaderless and primary keyspaces are, according to this node's copy of the map. */
+/**
+ * Answers where the replicas of leaderless and primary-backup keyspaces are, according to this node's copy of the
+ * system group's rows.
+ */
 export class ReplicaMap {
   readonly #system: Group
 
@@ -29,13 +32,16 @@ export class ReplicaMap {
     return [...this.#keyspaces.all, ...this.#keyspaces.primaries.settings]
   }
 
-  /** For the status of a node; undefined without such keyspaces. */
+  /**
+   * The replica count of each leaderless and primary-backup keyspace, for the node's status. Undefined if there are
+   * none.
+   */
   get status(): readonly KeyspaceStatus[] | undefined {
     const found = this.settings.map(([name, settings]) => {
       const assigned = this.#assignable(settings).length
       const placement = this.#keyspaces.primaries.placementOf(name)
-      // With `acknowledge: 'all'`, the in-sync set is not counted, because replicas leave and rejoin it in normal
-      // operation.
+      // For a primary-backup keyspace, count the in-sync replicas. With `acknowledge: 'all'`, count the assigned
+      // replicas instead, because replicas leave and rejoin the in-sync set in normal operation.
       const counted =
         settings.copy === 'primary' && settings.acknowledge !== 'all' ? placement?.inStep : undefined
       const present = counted?.filter((node) => !this.isRemoved(node)).length ?? assigned
@@ -94,8 +100,8 @@ export class ReplicaMap {
     const isGone = (other: number): boolean => absent.includes(other) || this.isRemoved(other)
     if (settings.copy === 'primary') {
       const inStep = primaries.placementOf(name)?.inStep ?? []
-      // A leaving primary that crashed may have been dropped from the in-sync set before it could report its last
-      // writes.
+      // A node outside the in-sync set normally holds no unique data. The exception is a leaving primary that crashed:
+      // it may have been dropped from the set before it could report its last writes.
       if (!inStep.includes(node)) {
         return isLossy(settings) && leavingMembers.leaving.includes(node) ? 'recent-writes' : undefined
       }
@@ -105,8 +111,8 @@ export class ReplicaMap {
     }
     const { voters } = this.#system.raft.membership
     if (!voters.includes(node)) return undefined
-    // Check every ring that may hold data: the replicas were last complete on the stable members' ring, and writes have
-    // gone to the current ring since.
+    // Check every consistent hashing ring that may hold data: that of the stable members, on which the replicas were
+    // last complete, and the current one, which has received the writes since.
     const rings = [
       voters,
       staying(voters, leavingMembers),
@@ -118,7 +124,10 @@ export class ReplicaMap {
     return reaches(settings.write) ? 'recent-writes' : undefined
   }
 
-  /** Learners store replicas of primary keyspaces, but not of leaderless ones. */
+  /**
+   * The members that may hold replicas of a keyspace. Learners store replicas of primary-backup keyspaces, but not of
+   * leaderless ones.
+   */
   #assignable({ copy }: ReplicatedSettings): readonly NodeId[] {
     const { membership } = this.#system.raft
     return staying(

@@ -38,7 +38,8 @@ export async function writeBackupFile(
   const file = await onDisk(path, open(part, 'wx'))
   try {
     const summary = await fill(file, source, bytes, { ...options, path })
-    // A node of an older release omits keyspaces without refusing.
+    // Check for missing data here too, because a node of an older release omits some keyspaces without reporting an
+    // error.
     if (summary.contents.missing.length > 0 && !options.allowIncomplete)
       throw incomplete(summary.contents.missing)
     await onDisk(path, file.sync())
@@ -48,7 +49,7 @@ export async function writeBackupFile(
     await syncDirectory(dirname(path))
     return summary
   } catch (error) {
-    // The file is removed next, and the first error is the one to report.
+    // Ignore a failure to close: the partial file is removed next, and the original error is the one to report.
     await file.close().catch(() => {})
     await rm(part, { force: true })
     throw error

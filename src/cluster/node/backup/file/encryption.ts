@@ -2,6 +2,8 @@ import { createCipheriv, createDecipheriv, randomBytes, scryptSync } from 'node:
 import { DureError } from '../../../../foundation/errors.ts'
 
 /**
+ * The format of an encrypted (sealed) backup file:
+ *
  * ```
  * sealed  'DURESEAL' format:u8 salt:16 frame…
  * frame   length:u32, its highest bit set on the last one · that many bytes, encrypted with AES-256-GCM · tag:16
@@ -22,7 +24,7 @@ const SCRYPT_COST = { N: 1 << 15, r: 8, p: 1, maxmem: 64 << 20 }
 export class BackupEncryptor {
   readonly #key: Buffer
   #frames = 0
-  /** The header of a sealed file. */
+  /** The header to write at the start of the encrypted file. */
   readonly head: Uint8Array
 
   constructor(passphrase: string) {
@@ -53,7 +55,7 @@ export class BackupEncryptor {
 export const isEncrypted = (beginning: Uint8Array): boolean =>
   MAGIC.equals(beginning.subarray(0, MAGIC.length))
 
-/** Decrypts a sealed backup piece by piece. */
+/** Decrypts an encrypted backup file incrementally. */
 export class BackupDecryptor {
   readonly #path: string
   readonly #passphrase: string

@@ -11,8 +11,8 @@ export interface NodeInventory extends Pick<GroupContent, 'lastTerm' | 'lastInde
 }
 
 /**
- * Nodes that were stopped one after another differ by a few entries. A node that lags by more was offline, and its
- * replicas are outdated.
+ * The number of log entries by which a stopped node may lag and still count as up to date. Nodes that were stopped one
+ * after another differ by a few entries; a node that lags by more was offline, and its replicas are outdated.
  */
 const LAG_ENTRIES_MAX = 100
 
@@ -49,15 +49,16 @@ const isBehind = (ours: KeyspaceInventory, theirs: KeyspaceInventory): boolean =
   Object.entries(ours.progress).some(([part, reached]) => (theirs.progress[part] ?? 0) > reached)
 
 /**
- * Orders nodes by how well suited they are for a recovery, the best first: those that kept up with the main log; among them the largest
- * total share of all keyspaces, then the fewest incomplete keyspaces, then the newest main log.
+ * Sorts stopped nodes by how suitable each is for recovering the cluster, the best first. The criteria, in order: it
+ * kept up with the system group's log; it holds the largest total share of all keyspaces; it has the fewest incomplete
+ * keyspaces; its system group log is the newest.
  */
 export function rankForRecovery<Node extends NodeInventory>(nodes: readonly Node[]): Node[] {
   const byLog = nodes.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex)
   const ranked = byLog.map((node) => ({
     node,
     wasOffline: byLog[0]!.lastIndex - node.lastIndex > LAG_ENTRIES_MAX,
-    // Round to whole percent, because the nodes' shares of a ring differ slightly by chance.
+    // Round to whole percent, because the nodes' shares of a consistent hashing ring differ slightly by chance.
     share: node.keyspaces.reduce((sum, { share }) => sum + Math.round(share * 100), 0),
     incomplete: incompleteKeyspaces(node, nodes).length,
   }))

@@ -19,7 +19,7 @@ export interface KeyspaceInventory {
   readonly kind: 'split' | 'primary' | 'quorum' | 'counter' | 'set'
   /** The fraction, from 0 to 1, of the partitions or of the ring for which the node has a replica that was being kept up to date. */
   readonly share: number
-  /** Absent if the share is 1. */
+  /** Describes the data of the keyspace that this node lacks. Absent if `share` is 1. */
   readonly missing?: MissingData
   /**
    * For determining which of two replicas is behind: the log index of the last write by group ID, or for a leaderless
@@ -35,11 +35,14 @@ export interface MissingData {
 
 export interface Inventory {
   readonly keyspaces: KeyspaceInventory[]
-  /** Formatted as 'keyspace id'. */
+  /** The partitions of which this node has no data, each formatted as 'keyspace id'. */
   readonly lostPartitions: string[]
-  /** The partitions that continue on this node. */
+  /** The partitions whose data this node has, and that it will serve alone after the recovery. */
   readonly partitions: StoppedGroup[]
-  /** Every primary keyspace continues on this node, with an empty group where it had no replica. */
+  /**
+   * All primary-backup keyspaces, which this node will serve alone after the recovery. The group is empty if the node
+   * had no replica.
+   */
   readonly primaries: {
     readonly name: string
     readonly placement: PrimaryPlacement
@@ -89,7 +92,7 @@ function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, m
     const { id, founders, parents } = source.partition
     const successors = source.successors.map(({ partition }) => partition.id)
     const found = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
-    // The node never had the partition's rows, or discarded them after a move.
+    // A group without voters has no data: this node never had the partition's rows, or discarded them after a move.
     if (found.state.applied.membership.voters.length === 0) {
       lost.push(...successors)
       continue
@@ -151,7 +154,8 @@ function leaderlessHolding(
   { copies, type }: KeyspaceSettings,
   keys: number,
 ): KeyspaceInventory {
-  // While replicas move after a membership change, only the earlier members are known to have theirs.
+  // While replicas move after a membership change, only the members from before the change are known to have complete
+  // data, so compute the node's share from those.
   const members =
     system.stateMachine.keyspaces.stableMembers?.names ?? system.content.membership.voters.join()
   const ring = placementOf(members)

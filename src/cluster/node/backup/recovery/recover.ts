@@ -20,8 +20,8 @@ export interface Recovered {
   readonly groups: readonly RecoveredState[]
   readonly copies: RecoveredQuorumReplicas
   /**
-   * Restores any other group from the log and its table, or creates it with these voters. Call it once per group.
-   * Throws `corrupt`.
+   * Restores a group that is not in `groups` from the log and its table, or creates it with these voters. Call it once
+   * per group. Throws `corrupt`.
    */
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   /** The table of a group that is not hosted yet. */
@@ -103,7 +103,8 @@ function restoreGroups(
     opened.set(group, table)
     return table
   }
-  // The order matters: an empty table must be opened with its group's initial voters.
+  // Check the log before the table: `tableOf` opens the table, and the empty table of a group that is in the log must
+  // first be opened by `restore`, with the group's initial voters.
   const isKnown = (group: GroupId): boolean =>
     groups.some((found) => found.group === group) || tableOf(group).position.index > 0
   const restore = (group: GroupId, voters: readonly NodeId[]): RecoveredState => {

@@ -72,8 +72,8 @@ export class StoppedGroup {
   }
 
   /**
-   * Durably makes `self` the only voter, in a new term and far beyond both this log and `indexMin`: versions are log indexes, and those of
-   * lost writes must not be issued again.
+   * Durably makes `self` the group's only voter, in a new term. The log restarts far beyond both its last index and
+   * `indexMin`, because versions are log indexes, and those of lost writes must not be issued again.
    */
   becomeOnlyVoter(log: Log, self: NodeId, indexMin: number, done: () => void): void {
     const { stateMachine, content } = this
@@ -93,13 +93,16 @@ export class StoppedGroup {
         const hardState = { term, vote: self, commitIndex: index }
         log.append({ group: id, hardState, reset: { index, term } }, done)
       },
-      // The log is about to be reset, so the change feed is stored without references to it.
+      // The log is about to be reset, so store the change feed in the table without references to log entries.
       () => void stateMachine.prepareFlush(0),
     )
   }
 }
 
-/** Empty if the log and the table disagree, because the table then holds the committed state. */
+/**
+ * Returns the log entries that the table has not applied yet. Empty if the log has a different term at the table's
+ * position, because the table then holds the committed state.
+ */
 function unappliedEntries({ state: { applied, log } }: RecoveredState): readonly Entry[] {
   const held = applied.index - log.base.index
   const heldTerm = held === 0 ? log.base.term : log.entries[held - 1]?.term

@@ -6,14 +6,17 @@ import type { LocatedPartition } from '../../replication/partitions/located-part
 import { userRowKey } from '../../state-machine/row.ts'
 import type { Recovered } from './recover.ts'
 
-/** A group that has the rows of some partitions of the map. */
+/**
+ * A Raft group on this node that holds the rows of `successors`, which are partitions in the current map. It is either
+ * that partition itself, or an ancestor whose split has not finished on this node.
+ */
 export interface RowSource extends LocatedPartition {
   readonly successors: readonly LocatedPartition[]
 }
 
 /**
- * The groups that a recovered node continues alone. If a successor has not started on the node, its parent is used
- * instead, and the node finishes the split when it starts.
+ * Finds the Raft groups that hold the partitions' rows on a node that is recovered alone. If a partition created by a
+ * split has not started on the node, its parent is used instead, and the node finishes the split when it starts.
  */
 export function rowSources(recovered: Recovered, partitions: readonly LocatedPartition[]): RowSource[] {
   const sources = new Map<GroupId, RowSource>()
@@ -27,7 +30,10 @@ export function rowSources(recovered: Recovered, partitions: readonly LocatedPar
   return [...sources.values()]
 }
 
-/** The ancestor from which `PartitionSplits` would start. */
+/**
+ * For a partition that was created by a split but has not started on this node, finds the ancestor that
+ * `PartitionSplits` would copy its rows from.
+ */
 function nearestAncestor(recovered: Recovered, found: LocatedPartition): LocatedPartition {
   const { id, isGone } = found.partition.parents![0]!
   if (isGone === true) return found
@@ -39,9 +45,9 @@ function nearestAncestor(recovered: Recovered, found: LocatedPartition): Located
 }
 
 /**
- * Removes the seal of a split partition during a recovery. The seal names voters that are gone, and the node may never
- * have received the map with the split. If its map does have the successors, the node seals the partition again when it
- * starts.
+ * Removes a partition's seal (the row that freezes it for a split) during a recovery. The seal names voters that are
+ * gone, and the node may never have received the partition map with the split. If its map does have the split, the node
+ * seals the partition again when it starts.
  */
 export function removeSeal(table: Table): void {
   table.commit([{ key: userRowKey(sealKey), value: undefined }], table.position)

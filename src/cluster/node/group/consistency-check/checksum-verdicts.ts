@@ -3,12 +3,14 @@ import type { LogIndex, NodeId } from '../../../../foundation/ids.ts'
 /** A member's checksum of its rows at one log index. */
 export interface ChecksumReport {
   readonly node: NodeId
-  /** The log index of the comparison. */
+  /** The log index at which the checksum was computed. */
   readonly index: LogIndex
   readonly sum: number
 }
 
 /**
+ * The result of comparing one member's checksum of its rows with those of the other members:
+ *
  * - `same`: a majority of voters has this checksum.
  * - `different`: a majority of voters has another checksum.
  * - `undecided`: the checksums differ, and none has a majority.
@@ -30,8 +32,8 @@ export class ChecksumVerdicts {
   }
 
   /**
-   * Calls `judged` once, when enough members have reported. If a later comparison starts first, `judged` is
-   * called only if the checksums so far differ.
+   * Records a member's checksum. Calls `judged` once with the verdict on it, when enough members have reported. If a
+   * later comparison starts first, `judged` is called only if the checksums so far differ.
    */
   report({ node, index, sum }: ChecksumReport, judged: (verdict: ChecksumVerdict) => void): void {
     if (index < this.#index) return
@@ -57,7 +59,9 @@ export class ChecksumVerdicts {
     if (agreed !== undefined || sums.length === count) this.#report(agreed)
   }
 
-  /** `agreed` is the majority's checksum. */
+  /**
+   * Sends each waiting member its verdict. `agreed` is the majority's checksum, or undefined if there is no majority.
+   */
   #report(agreed: number | undefined): void {
     const waiting = this.#waiting
     this.#waiting = []

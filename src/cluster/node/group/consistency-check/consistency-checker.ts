@@ -8,13 +8,16 @@ import type { ChecksumReport, ChecksumVerdict } from './checksum-verdicts.ts'
 import { RowsChecksum } from './rows-checksum.ts'
 
 /**
- * One step blocks the event loop for less than half a millisecond. The pause is much longer, because a read
- * that needs three nodes may wait for a step on each of them. A whole part takes about ten seconds.
+ * A replica's checksum is computed in steps of this many bytes, with a pause after each. One step blocks the event loop
+ * for less than half a millisecond. The pause is much longer, because a read that needs three nodes may wait for a step
+ * on each of them. A whole comparison (32 MiB) takes about ten seconds.
  */
 const STEP_BYTES = 32 << 10
 const STEP_PAUSE_MS = 10
 
-/** A table that is larger is compared in parts, one after another. */
+/**
+ * Maximum bytes of rows that one comparison of replicas covers. A larger table is compared in parts, one after another.
+ */
 const COMPARED_BYTES_MAX = 32 << 20
 
 export interface ConsistencyCheckerDependencies {
@@ -22,10 +25,10 @@ export interface ConsistencyCheckerDependencies {
   readonly self: NodeId
   readonly table: Table
   readonly intervalMs: number
-  /** Whether there are other members, and they support comparisons. */
+  /** Whether replicas can be compared: the group has other members, and they support checksum comparisons. */
   readonly isPossible: () => boolean
   readonly propose: (command: CompareReplicasCommand) => void
-  /** Reports to the leader. `judged` is called at most once. */
+  /** Sends this node's checksum to the leader. `judged` is called at most once, with the leader's verdict. */
   readonly report: (report: ChecksumReport, judged: (verdict: ChecksumVerdict) => void) => void
   /** Called when this node's rows differ from the majority's at that log index. */
   readonly isDifferent: (index: LogIndex) => void
@@ -40,12 +43,18 @@ export interface ConsistencyCheckerDependencies {
 export class ConsistencyChecker implements LeaderDuty {
   readonly #dependencies: ConsistencyCheckerDependencies
   #timer: Timer | undefined
-  /** Where the next part begins. Every node tracks it, because any of them may be the leader by then. */
+  /**
+   * The table key at which the next comparison begins. Every node tracks it, because any of them may be the leader by
+   * then.
+   */
   #next: Uint8Array = new Uint8Array(0)
   #reading: { readonly view: FrozenTable; timer: Timer | undefined } | undefined
   #comparedIndex = 0
   #isUndecided = false
-  /** Set if any part of the current pass was undecided. A later matching part does not clear it. */
+  /**
+   * Whether, in the current pass over the table, the replicas' checksums of some key range differed without a majority.
+   * A later range that matches does not clear it.
+   */
   #hasUndecidedPart = false
 
   constructor(dependencies: ConsistencyCheckerDependencies) {
@@ -82,7 +91,7 @@ export class ConsistencyChecker implements LeaderDuty {
     this.#timer = undefined
   }
 
-  /** The entry at `index` was just applied. */
+  /** Starts computing this replica's checksum. Called right after the comparison command at `index` was applied. */
   compare({ from, bytesMax }: CompareReplicasCommand, index: LogIndex): void {
     // The previous checksum is still being computed, so this slow node skips the comparison.
     if (this.#reading !== undefined) return
@@ -90,7 +99,7 @@ export class ConsistencyChecker implements LeaderDuty {
     try {
       view = this.#dependencies.table.freeze()
     } catch (error) {
-      // Too many views are open. Skip this comparison.
+      // The table has too many open snapshots to open another, so skip this comparison.
       if (error instanceof DureError) return
       throw error
     }

@@ -3,8 +3,8 @@ import type { FrozenTable } from '../../../storage/table/table.ts'
 import { space } from '../../state-machine/row.ts'
 
 /**
- * The row spaces that are identical on every node at the same log index. The others are kept in memory and
- * written at a flush, whose timing differs between nodes.
+ * Which kinds of table row the replica checksum covers: those that are identical on every node at the same log index.
+ * The other kinds are kept in memory and written at a flush, whose timing differs between nodes.
  */
 const isCompared: Readonly<Record<keyof typeof space, boolean>> = {
   time: false,
@@ -37,7 +37,7 @@ export interface RowsSum {
   readonly next: Uint8Array
 }
 
-/** Computes the checksum of a view in steps, to avoid blocking the event loop. */
+/** Computes the checksum of the rows of a table snapshot in steps, to avoid blocking the event loop. */
 export class RowsChecksum {
   readonly #table: FrozenTable
   #from: Uint8Array

@@ -38,7 +38,10 @@ export class Admission {
       )
   }
 
-  /** Returns the decoded command if it may involve partitions. */
+  /**
+   * Throws if the leader must refuse the command. Returns the decoded command if the cluster has partitions and this
+   * group is one of them or the system group; otherwise undefined.
+   */
   #check(bytes: Uint8Array): Command | undefined {
     const { stateMachine, table, storage, budget } = this.#dependencies
     if (
@@ -57,7 +60,7 @@ export class Admission {
   }
 
   #enqueue(bytes: Uint8Array, request: OpenRequest): void {
-    // The request timed out while waiting, and its client was told that it failed.
+    // Drop the command if its request timed out while it was waiting, because the client was told that it failed.
     if (!this.#dependencies.open.isOpen(request)) return
     this.#proposals.enqueue(bytes, request)
     this.#dependencies.wake()

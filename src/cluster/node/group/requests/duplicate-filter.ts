@@ -4,11 +4,10 @@ import type { Endpoint } from '../../../../runtime/network.ts'
 const REMEMBERED = 256
 
 /**
- * Detects duplicate requests. A duplicate must get no response: if leadership is lost between the two, the
- * original is appended and may still commit, while the duplicate's refusal would wrongly report that the
- * write failed.
+ * Detects duplicate requests. A duplicate must get no response: if leadership is lost between the two, the original is
+ * appended and may still commit, while the duplicate's refusal would wrongly report that the write failed.
  *
- * Each sender's ids increase, so an id maps to a slot of a ring buffer.
+ * Each sender's ids increase, so its recent ids are kept in a ring buffer indexed by id.
  */
 export class DuplicateFilter {
   readonly #ids = new Map<Endpoint, Float64Array>()

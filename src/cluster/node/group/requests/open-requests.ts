@@ -10,12 +10,18 @@ export type Reply = (response: Response) => void
 
 /** A request that a node has accepted and not yet answered. */
 export interface OpenRequest extends Indexed {
-  /** Cleared after it is called, because maps may retain a deleted request for a long time (see `IndexedSet`). */
+  /**
+   * Sends the response. It is cleared after the call, because maps may retain a deleted request, and with it this
+   * closure, for a long time (see `IndexedSet`).
+   */
   reply: Reply
   readonly deadlineMs: number
-  /** What a timeout would mean: `unknown` once a write may have reached the log of any node. */
+  /**
+   * The outcome to report if the request times out: `failed` at first, and `unknown` once a write may have reached the
+   * log of any node.
+   */
   outcomeOnTimeout: Outcome
-  /** Sent with the request if it is forwarded. */
+  /** The user who made the request. It is sent along if the request is forwarded to another node. */
   readonly caller?: ForwardedCaller | undefined
 }
 

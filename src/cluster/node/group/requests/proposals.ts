@@ -7,7 +7,7 @@ import { errorResponse } from '../../../client/error-response.ts'
 import type { CommandResult } from '../../../wire/command/command.ts'
 import type { OpenRequest, OpenRequests } from './open-requests.ts'
 
-/** One proposal in the log: an entry for each request. */
+/** A batch of client commands that the leader has appended to its log, with one entry for each request. */
 interface Appended {
   readonly firstIndex: LogIndex
   readonly term: Term
@@ -24,7 +24,10 @@ export class Proposals {
   #pending: OpenRequest[] = []
   #inFlight = 0
   #commands: Uint8Array[] = []
-  /** The core responds to a proposal in the same step, so at most one is outstanding. */
+  /**
+   * The batch that was just proposed to the Raft core. The core accepts or refuses it in the same step, so there is at
+   * most one.
+   */
   #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
   readonly #appended = new Queue<Appended>()
 
@@ -98,7 +101,10 @@ export class Proposals {
       for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
   }
 
-  /** The list is empty for a proposal of the group's own. */
+  /**
+   * Returns and forgets the client requests of the proposal with this token. The list is empty for a proposal that the
+   * leader made itself.
+   */
   #takeProposed(token: number): readonly OpenRequest[] {
     const proposed = this.#proposed
     if (proposed?.token !== token) return []

@@ -3,7 +3,7 @@ import type { FrozenTable } from '../../../storage/table/table.ts'
 
 /** The snapshot of an unfinished range read is released after this idle time. */
 const IDLE_MS_MAX = 30_000
-/** Each one pins memory and table pages. */
+/** Maximum number of open snapshots for paged range reads. Each one pins memory and table pages. */
 export const RANGE_SNAPSHOTS_MAX = 64
 
 interface Held {
@@ -11,7 +11,7 @@ interface Held {
   usedMs: number
 }
 
-/** The frozen views of paged range reads, keyed by the snapshot id that is sent with each page. */
+/** The table snapshots of unfinished range reads, keyed by the snapshot id that is sent with each page. */
 export class RangeSnapshots {
   readonly #runtime: Runtime
   readonly #held = new Map<number, Held>()
@@ -26,7 +26,8 @@ export class RangeSnapshots {
   }
 
   hold(table: FrozenTable): number {
-    // Random, so that another node does not have the same id by coincidence.
+    // The snapshot id is random, so that a page request that reaches another node does not match one of that node's
+    // snapshots.
     const id = this.#runtime.random.id()
     this.#held.set(id, { table, usedMs: this.#runtime.clock.monotonicMs() })
     if (!this.#isSweeping) this.#sweepLater()

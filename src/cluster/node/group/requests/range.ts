@@ -8,7 +8,7 @@ import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 
 /** A page ends after this many bytes of rows, whatever its limit. */
 const PAGE_BYTES_MAX = 512 << 10
-/** A page of truncated values ends after this many bytes were read for it. */
+/** When a range read truncates its values, a page also ends once this many bytes were read from the table for it. */
 const PAGE_READ_BYTES_MAX = 8 << 20
 
 /** A request whose result is read in pages. */
@@ -20,8 +20,8 @@ interface ReadPage {
 }
 
 /**
- * Reads one page from the named snapshot, or from the current state, which is then frozen for the following
- * pages.
+ * Reads one page of a range or multi-key read. The first page reads the current state, and takes a snapshot of it if
+ * more pages follow. Later pages read the snapshot that the request names.
  */
 export function servePage(table: Table, held: RangeSnapshots, request: PagedRequest): Response {
   const isFirst = request.snapshot === 0
@@ -62,7 +62,7 @@ function readKeys(source: Table | FrozenTable, keys: readonly Uint8Array[]): Rea
 
 function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | undefined {
   if ('get' in source) return source.get(key)
-  // No key sorts between a key and that key followed by a zero byte.
+  // Look up one key with a scan: the range from a key to that key plus a zero byte contains only that key.
   for (const row of source.scan(key, concatBytes([key, Uint8Array.of(0)]))) return row.value
   return undefined
 }

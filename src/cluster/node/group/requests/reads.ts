@@ -6,7 +6,7 @@ import { refusal } from './proposals.ts'
 
 interface PendingRead {
   readonly request: OpenRequest
-  /** Responds from the current state. */
+  /** Performs the read on the current state and sends its response. */
   readonly serve: () => void
 }
 
@@ -18,7 +18,10 @@ export class Reads {
   readonly #open: OpenRequests
   #pending: PendingRead[] = []
   readonly #unconfirmed = new Map<number, PendingRead[]>()
-  /** Confirmed, in order of their index. */
+  /**
+   * Batches of reads whose read index the leader has confirmed, but the state machine has not applied yet, in index
+   * order.
+   */
   #unapplied: { readonly index: LogIndex; readonly reads: PendingRead[] }[] = []
 
   constructor(open: OpenRequests) {
@@ -62,7 +65,10 @@ export class Reads {
     for (const { reads } of ready) this.#serve(reads)
   }
 
-  /** Skips requests that have timed out, because a range read would open a snapshot that is never used. */
+  /**
+   * Serves confirmed reads. It skips those that have timed out, because a range read would open a snapshot that is
+   * never used.
+   */
   #serve(reads: readonly PendingRead[]): void {
     for (const { request, serve } of reads) if (this.#open.isOpen(request)) serve()
   }

@@ -13,9 +13,15 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { HousekeepingDependencies } from '../../host/housekeeping.ts'
 import { refuseElsewhere } from '../../state-machine/owned-key-range.ts'
 
-/** Further readers proceed without pausing writes. */
+/**
+ * Maximum number of cross-partition scans that may pause this partition's writes at once. Further scans proceed without
+ * pausing writes.
+ */
 const PAUSES_MAX = 64
-/** After this many entries a range counts as changed, because checking them would block the node. */
+/**
+ * Maximum number of log entries that are checked to find out whether a range has changed. If there are more, the range
+ * counts as changed, because checking them all would block the node.
+ */
 const ENTRIES_MAX = 20_000
 
 interface Pause extends BoundedRange {
@@ -26,20 +32,23 @@ interface Pause extends BoundedRange {
 type Dependencies = Pick<HousekeepingDependencies, 'runtime' | 'stateMachine' | 'table'>
 
 /**
- * A partition's side of a cross-partition snapshot scan (`client/partitions/snapshot-scan.ts`). Only the
- * change feed decides whether a range has changed. A pause merely makes a change unlikely, so it is kept in
- * the leader's memory only.
+ * A partition's side of a cross-partition snapshot scan (`client/partitions/snapshot-scan.ts`). It tells the scan
+ * whether a range has changed, and can pause writes to that range. Correctness depends only on the change feed. A pause
+ * merely makes a change unlikely, so it is kept only in the leader's memory.
  */
 export class SnapshotReads {
   readonly #dependencies: Dependencies
-  /** Keyed by reader, oldest first. */
+  /** The active write pauses, keyed by the id of the scan that requested each, oldest first. */
   readonly #pauses = new Map<number, Pause>()
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
   }
 
-  /** To be called as a strong read. */
+  /**
+   * Serves a scan's request: starts or ends its write pause, and reports whether its range has changed. The caller must
+   * first confirm leadership, as for a strong read.
+   */
   respond(json: string): Response {
     const { runtime, stateMachine, table } = this.#dependencies
     const asked = decodeSnapshotReadRequest(json)
@@ -62,8 +71,9 @@ export class SnapshotReads {
   }
 
   /**
-   * A command waits for at most one reader. A command that finishes a transaction never waits, because
-   * readers depend on it.
+   * Calls `resume` when the command may be proposed: at once, or when the scan that has paused writes to its keys ends.
+   * A command waits for at most one scan. A command that removes a transaction's write intents never waits, because
+   * scans depend on it.
    */
   whenResumed(command: Command, resume: () => void): void {
     if (this.#pauses.size === 0) return resume()
@@ -76,7 +86,10 @@ export class SnapshotReads {
     resume()
   }
 
-  /** Expiry changes rows too, so it waits for the oldest reader. */
+  /**
+   * Calls `resume` when the oldest scan's write pause has ended, or at once if there is none. It delays the expiry of
+   * keys, which changes rows just as a write does.
+   */
   afterOldest(resume: () => void): void {
     const [oldest] = this.#pauses.values()
     if (oldest === undefined) resume()

@@ -26,8 +26,8 @@ export class TableReads {
   }
 
   /**
-   * Serves a request to a sealed partition. Its state never changes, so any replica can report the result of
-   * an earlier write, or where a key has moved.
+   * Serves a request if the partition is sealed (frozen for a split), and returns whether it did. A sealed partition's
+   * state never changes, so any replica can report the result of an earlier write, or where a key has moved.
    */
   afterSeal(request: Request, open: OpenRequest): boolean {
     if (!this.#stateMachine.ownedRange.isSealed) return false
@@ -54,7 +54,10 @@ export class TableReads {
     }
   }
 
-  /** Serves a read that needs no leader. Returns whether it did. */
+  /**
+   * Serves an eventual read from this replica, if the replica has the version that the reader requires. Returns whether
+   * it did.
+   */
   getIfFresh(
     { key, consistency, requirements }: Extract<Request, { kind: 'get' }>,
     open: OpenRequest,
@@ -66,7 +69,10 @@ export class TableReads {
     return isFresh
   }
 
-  /** Returns 0 for a corrupt row too, because the leader may have an intact one. */
+  /**
+   * The version of a key on this replica. A corrupt row counts as version 0, so that a read that requires a newer
+   * version goes to the leader, which may have an intact row.
+   */
   #versionOf(key: Uint8Array): number {
     try {
       return this.#stateMachine.get(key).version
@@ -86,7 +92,8 @@ export class TableReads {
 
   page(request: PagedRequest, open: OpenRequest): void {
     this.respond(open, () => {
-      // Later pages come from a view that was frozen while this group owned the whole range.
+      // Check that this group owns the range only for the first page. Later pages come from a snapshot that was taken
+      // while it did.
       const isFirst = request.snapshot === 0
       if (isFirst) this.#requireOwn(request)
       const page = servePage(this.#table, this.#ranges, request)
@@ -94,7 +101,7 @@ export class TableReads {
     })
   }
 
-  /** A corrupt row fails only this read. */
+  /** Responds with the result of `read`. An error such as a corrupt row fails only this request, and not the node. */
   respond(open: OpenRequest, read: () => Response): void {
     let response: Response
     try {
@@ -107,8 +114,8 @@ export class TableReads {
   }
 
   /**
-   * Prepends to a partition's first page the intents on the keys that were read, so that the reader can check
-   * whether their transactions have committed.
+   * Adds, at the front of a partition's first page, the write intents (locks of cross-partition transactions) on the
+   * keys that were read, so that the client can check whether those transactions have committed.
    */
   #withIntents(request: PagedRequest, page: Extract<Response, { status: 'rows' }>): Response {
     const { lockedKeys } = this.#stateMachine

@@ -10,8 +10,9 @@ import type {
 import type { Router } from '../../dispatcher/router.ts'
 
 /**
- * Both are in election timeouts. The main cost is waking the process, so these heartbeats are rarer than
- * Raft's own.
+ * `INTERVAL` is the time between coalesced heartbeats, and `SILENCE` is the time without one after which a peer counts
+ * as silent. Both are fractions of the election timeout. The main cost of a heartbeat is waking the process, so these
+ * are rarer than Raft's own.
  */
 const INTERVAL = 0.25
 const SILENCE = 0.6
@@ -27,7 +28,7 @@ interface QuiescentReplica extends QuiescentGroup {
   readonly wake: () => void
 }
 
-/** The quiescent partitions between this node and another one, in one direction. */
+/** The quiescent (idle) partitions that one node leads and another follows. One of the two is this node. */
 interface Pair<Quiescent> {
   readonly quiescent: Map<GroupId, Quiescent>
   list: number
@@ -42,7 +43,7 @@ export class CoalescedHeartbeats {
   readonly #dependencies: CoalescedHeartbeatsDependencies
   readonly #followers = new Map<NodeId, Pair<QuiescentReplica> & { confirmed: number }>()
   readonly #leaders = new Map<NodeId, Pair<QuiescentGroup>>()
-  /** The local followers that have no timer of their own. */
+  /** This node's followers of quiescent (idle) partitions, which have no election timer of their own. */
   readonly #waiting = new Map<GroupId, { readonly raft: Raft; readonly wake: () => void }>()
   #timer: Timer | undefined
 
@@ -51,8 +52,9 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * Takes over a leader's heartbeats, and wakes it when a follower is silent or has restarted. Returns false
-   * if a follower is already silent.
+   * Starts sending coalesced heartbeats for an idle partition that this node leads, in place of its Raft heartbeats.
+   * Calls `wake` when a follower falls silent or restarts. Returns false, and does nothing, if a follower is already
+   * silent.
    */
   add(group: GroupId, { term, lastIndex: index, progress }: Raft, wake: () => void): boolean {
     if (progress.some(({ lastHeardMs }) => this.#isLongAgo(lastHeardMs))) return false
@@ -67,8 +69,8 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * Takes over a follower's election timer, and wakes it when coalesced heartbeats stop covering its leader.
-   * Returns false if they do not cover it now.
+   * Replaces the election timer of this node's follower of an idle partition. Calls `wake` when the leader's coalesced
+   * heartbeats stop arriving or no longer list the partition. Returns false if that is already the case.
    */
   addFollower(group: GroupId, raft: Raft, wake: () => void): boolean {
     if (!this.#covers(group, raft)) return false
@@ -77,7 +79,7 @@ export class CoalescedHeartbeats {
     return true
   }
 
-  /** Returns when each of its followers answered last. */
+  /** Stops handling heartbeats for a partition. Returns the time at which each of its followers last responded. */
   remove(group: GroupId): ReadonlyMap<NodeId, number> {
     this.#waiting.delete(group)
     const heardMs = new Map<NodeId, number>()
@@ -90,7 +92,10 @@ export class CoalescedHeartbeats {
     return heardMs
   }
 
-  /** When a coalesced heartbeat last covered this follower's leader. Undefined for a follower that is behind. */
+  /**
+   * When this follower last received a coalesced heartbeat that listed its partition from its leader. Undefined if the
+   * follower's log is behind.
+   */
   leaderHeardMs(group: GroupId, { leader, term, commitIndex }: Raft): number | undefined {
     const pair = leader === undefined ? undefined : this.#leaders.get(leader)
     const quiescent = pair?.quiescent.get(group)
@@ -98,8 +103,9 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * Stops covering the groups that a disconnected node leads, so that their election timers run. If the node
-   * reconnects, the response to its next coalesced heartbeat wakes its leaders, as after a restart of this node.
+   * Forgets a disconnected node's coalesced heartbeats, so that the election timers of the partitions that it leads run
+   * again. If the node reconnects, this node responds to its next heartbeat as if it had restarted, which makes those
+   * leaders resume Raft heartbeats.
    */
   forgetLeader(node: NodeId): void {
     this.#leaders.delete(node)
@@ -111,7 +117,8 @@ export class CoalescedHeartbeats {
     if (envelope.type === 'coalesced-heartbeat-response') return this.#onResponse(node, list)
     if (envelope.quiescent.length > 0) {
       const quiescent = new Map(envelope.quiescent.map((one) => [one.group, one]))
-      // Wake these followers first, so that they record when the old list was last received.
+      // Wake the followers whose partition is missing from the new list of idle partitions. Do so before replacing the
+      // old list, so that they can still record when they last heard from their leader.
       for (const [group, { raft, wake }] of this.#waiting)
         if (raft.leader === node && !quiescent.has(group)) wake()
       this.#leaders.set(node, { quiescent, list, heardMs })
@@ -129,7 +136,8 @@ export class CoalescedHeartbeats {
     if (follower === undefined) return
     follower.heardMs = this.#nowMs()
     follower.confirmed = list
-    // The follower has restarted, and only Raft heartbeats tell it which node leads.
+    // List 0 means that the follower's node has restarted and forgotten who leads. Wake the leaders, because only their
+    // Raft heartbeats can tell it.
     if (list === 0) for (const { wake } of follower.quiescent.values()) wake()
   }
 

@@ -6,8 +6,9 @@ import { encodeCommand } from '../../../wire/command/codec.ts'
 import { LogClock } from './log-clock.ts'
 
 /**
- * While anything can expire, the clock is read at least this often. This is far below the clock's maximum
- * step, so no time is lost. It also bounds how late an expiry is noticed.
+ * While any key or lease can expire, the leader reads its clock at least this often. The clock (`LogClock`) counts at
+ * most one second between readings, so the interval must be well below that or time would be lost. It also bounds how
+ * late an expiry is noticed.
  */
 const CHECK_INTERVAL_MS_MAX = 250
 
@@ -18,9 +19,9 @@ export interface Expiring {
 }
 
 /**
- * Maintains log time on the leader. It timestamps proposals, and proposes `advance-time` when an expiry is
- * due and no other command is pending. At most one such proposal is in flight, and there are none if nothing
- * can expire.
+ * Maintains log time, the replicated clock against which keys and leases expire, on the leader. It timestamps
+ * proposals, and proposes `advance-time` when an expiry is due and no other command is pending. At most one such
+ * proposal is in flight, and there are none if nothing can expire.
  */
 export class LeaderTime {
   readonly #runtime: Runtime
@@ -30,12 +31,15 @@ export class LeaderTime {
   readonly #clock = new LogClock()
   #isLeading = false
   #isDue = false
-  /** The token and index of the proposal in flight, until it is applied. */
+  /** The token and log index of the `advance-time` proposal in flight, until it is applied. */
   #token: number | undefined
   #index: LogIndex | undefined
   #timer: Timer | undefined
 
-  /** `wake` schedules an iteration, which checks `isDue`. `whenAllowed` may delay an expiry. */
+  /**
+   * `wake` schedules an event-loop iteration of the group, which checks `isDue`. `whenAllowed` runs its callback once
+   * keys may expire, and can so delay an expiry.
+   */
   constructor(
     runtime: Runtime,
     stateMachine: Expiring,
@@ -57,7 +61,10 @@ export class LeaderTime {
     return this.#clock.read(this.#runtime.clock.monotonicMs(), this.#stateMachine.logTimeMs)
   }
 
-  /** Advances the clock to `monotonicMs`. Must be called frequently. */
+  /**
+   * Advances the leader's expiry clock to `monotonicMs`. It must be called frequently, because the clock counts at most
+   * one second between readings.
+   */
   passed(monotonicMs: number): void {
     if (this.#isLeading) this.#clock.read(monotonicMs, this.#stateMachine.logTimeMs)
   }
@@ -85,7 +92,7 @@ export class LeaderTime {
     this.#isDue = false
   }
 
-  /** The command to propose under `token`. */
+  /** Returns the encoded `advance-time` command, and records that it is being proposed under `token`. */
   propose(token: number): Uint8Array {
     mark('node/log-time-proposed')
     this.#isDue = false
@@ -97,18 +104,20 @@ export class LeaderTime {
     if (token === this.#token) this.#index = index
   }
 
-  /** The proposal is retried when the clock is next read. */
+  /**
+   * Called when the Raft core refuses a proposal. If it was `advance-time`, it is retried when the clock is next read.
+   */
   refused(token: number): void {
     if (token === this.#token) this.#token = undefined
   }
 
-  /** All entries up to `index` were applied. */
+  /** Called when all log entries up to `index` have been applied. */
   applied(index: LogIndex): void {
     if (!this.#isLeading) return
     if (this.#index !== undefined && index >= this.#index) {
       this.#token = undefined
       this.#index = undefined
-      // More may be due than one entry can remove.
+      // Check again immediately, because more keys may have expired than one log entry can remove.
       this.#check()
     } else if (this.#timer === undefined) {
       this.#check()
@@ -134,7 +143,10 @@ export class LeaderTime {
     )
   }
 
-  /** A row that cannot be read stops the node, as it would when its entry is applied. */
+  /**
+   * The log time of the next expiry, if any. If a row cannot be read, the node stops, as it would while applying an
+   * entry.
+   */
   #nextDueMs(): number | undefined {
     try {
       return this.#stateMachine.nextDueMs

@@ -1,18 +1,22 @@
-/** The maximum time that is counted between two readings. */
+/**
+ * The clock advances by at most this much between two readings, so that a paused leader does not expire leases when it
+ * resumes.
+ */
 const STEP_MS_MAX = 1_000
 
 /**
- * The leader's clock for log time. It continues from the applied log time at the rate of the monotonic clock.
- * No wall clock is involved, so a clock jump cannot expire a lease. Time without a leader is not counted.
+ * The leader's clock for log time, the replicated time against which keys and leases expire. It continues from the
+ * applied log time at the rate of the monotonic clock. No wall clock is involved, so a clock jump cannot expire a
+ * lease. Time without a leader is not counted.
  *
  * ```ts
  * clock.start(nowMs, stateMachine.logTimeMs)
  * const logTimeMs = clock.read(nowMs, stateMachine.logTimeMs)
  * ```
  *
- * Log time never gains on real time: a leader starts from the applied time and adds at most the time that passes.
- * So at least a lease's TTL passes between the entries that grant and expire it, whichever nodes lead, given
- * monotonic clocks of about one rate (compare Gray and Cheriton, _Leases_, 1989, section 5).
+ * Log time never gains on real time: a leader starts from the applied time and adds at most the time that passes. So at
+ * least a lease's TTL passes between the entries that grant and expire it, whichever nodes lead, given monotonic clocks
+ * of about one rate (compare Gray and Cheriton, _Leases_, 1989, section 5).
  *
  * A pause counts as at most one second. If the leader's machine was suspended, the lease holders may have been
  * suspended too, or unable to reach it, so they get a chance to renew.

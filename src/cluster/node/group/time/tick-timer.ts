@@ -3,11 +3,14 @@ import type { Timer } from '../../../../runtime/runtime.ts'
 import { SHARED_LEASES_VERSION } from '../../../wire/protocol-version.ts'
 import type { GroupDependencies } from '../group-dependencies.ts'
 
-/** A partition becomes quiescent after this many idle election timeouts. */
+/**
+ * A partition becomes quiescent (stops its own Raft timer and heartbeats) after it has been idle for this many election
+ * timeouts.
+ */
 const IDLE_TIMEOUTS = 2
 
 /**
- * The timer of a group's core. An idle partition is quiescent and has no timer: the node's
+ * The timer that sends ticks to a group's Raft core. An idle partition is quiescent and has no timer: the node's
  * `CoalescedHeartbeats` send and receive heartbeats for it.
  */
 export class TickTimer {
@@ -25,7 +28,10 @@ export class TickTimer {
     this.#isPartition = dependencies.stateMachine.ownedRange.isPartition === true
   }
 
-  /** Replacing a timer is expensive, so for a later deadline the earlier timer is left to fire. */
+  /**
+   * Schedules a tick no later than `atMs`. If an earlier tick is already scheduled, it is left in place, because
+   * replacing a timer is expensive.
+   */
   tickAt(atMs: number): void {
     if (this.#timer !== undefined && this.#timerAtMs <= atMs) return
     this.#timer?.cancel()
@@ -41,7 +47,11 @@ export class TickTimer {
     })
   }
 
-  /** Passes coalesced heartbeats to the core before an event on which it judges a peer's silence. */
+  /**
+   * Called before each Raft event of a partition. If the event makes the Raft core judge whether the leader has been
+   * silent, it first passes the core the leader's latest coalesced heartbeat. An event that is real activity wakes a
+   * quiescent partition.
+   */
   before(event: RaftEvent): void {
     if (!this.#isPartition) return
     const type = event.type === 'message' ? event.message.type : event.type

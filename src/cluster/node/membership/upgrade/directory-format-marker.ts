@@ -6,11 +6,12 @@ import { raiseFormat } from '../../../storage/identity/raise-format.ts'
  * Marks a node's directory once its cluster uses a protocol version that older releases do not support, so that they
  * refuse to start on it. The marker is written as soon as the version is raised, and checked at every start.
  *
- * A crash before it is written leaves the raise itself in the log, which also stops an older release.
+ * If the node crashes before the marker is written, its log still has the entry that raised the version, which also
+ * stops an older release.
  */
 export class DirectoryFormatMarker {
   readonly #runtime: Runtime
-  /** The highest format requested so far. */
+  /** The highest directory format version that has been requested so far. */
   #format = 0
   #isWriting = false
   #isClosed = false
@@ -39,7 +40,7 @@ export class DirectoryFormatMarker {
     this.#isWriting = true
     raiseFormat(this.#runtime.disk, format, (error) => {
       if (error !== undefined) return this.#runtime.abort(error)
-      // The cluster may have raised its version again meanwhile.
+      // Write the marker again if the cluster raised its protocol version during this write.
       if (format < this.#format) return this.#write()
       this.#isWriting = false
       this.#whenMade?.()

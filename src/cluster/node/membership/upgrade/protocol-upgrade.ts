@@ -4,7 +4,10 @@ import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { LeaderDuty } from '../../group/leader-commands.ts'
 
-/** The interval at which the members are queried again, because one may have been upgraded or have returned. */
+/**
+ * The interval at which the leader asks the members for their protocol versions again, because one may have been
+ * upgraded or have come back online.
+ */
 const RETRY_INTERVAL_MS = 1_000
 
 export interface ProtocolUpgradeDependencies {
@@ -14,7 +17,10 @@ export interface ProtocolUpgradeDependencies {
   readonly members: () => readonly NodeId[]
   /** The protocol version in use. */
   readonly inUse: () => number
-  /** The version that all nodes of the cluster are known to support. A partition adopts it without querying them. */
+  /**
+   * The protocol version that all nodes of the cluster are known to support. A partition adopts it without asking its
+   * members.
+   */
   readonly agreed?: (() => number) | undefined
   /** The highest version that this node supports. */
   readonly known: number
@@ -30,7 +36,10 @@ export interface ProtocolUpgradeDependencies {
  */
 export class ProtocolUpgrade implements LeaderDuty {
   readonly #dependencies: ProtocolUpgradeDependencies
-  /** Responses from an earlier round, or from before leadership was lost, are ignored. */
+  /**
+   * Counts the rounds of version queries, so that responses from an earlier round, or from before leadership was lost,
+   * can be ignored.
+   */
   #round = 0
   #timer: Timer | undefined
 
@@ -74,7 +83,7 @@ export class ProtocolUpgrade implements LeaderDuty {
   #decide(asked: readonly NodeId[], lowest: number): void {
     const { members, inUse, propose } = this.#dependencies
     if (lowest <= inUse()) return mark('node/protocol-raise-held-back')
-    // A member that joined meanwhile was not queried.
+    // Do not raise the protocol version if a member joined during the queries, because its version is unknown.
     if (members().some((member) => !asked.includes(member))) return
     propose(lowest)
   }

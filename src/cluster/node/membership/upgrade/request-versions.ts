@@ -31,7 +31,10 @@ export function requestVersions(
   router.forward(member, id, { kind: 'status' }, RESPONSE_MS_MAX, asked)
 }
 
-/** The first release did not report its protocol version. */
+/**
+ * The fields of a node's status that give its versions. The protocol version is optional, because Dure's first release
+ * did not report it.
+ */
 type FirstStatus = Pick<NodeStatus, 'version'> & Partial<Pick<NodeStatus, 'protocol_version_max'>>
 
 function versionsIn(response: Response): Versions | undefined {

@@ -17,7 +17,10 @@ interface BalancerDependencies extends VotersDependencies {
  */
 export class Balancer {
   readonly #dependencies: BalancerDependencies
-  /** Identifies the maps and nodes for which the last check found nothing to move. */
+  /**
+   * A fingerprint of the partition maps and nodes for which the last check found nothing to move, so that the check is
+   * skipped until they change.
+   */
   #idle = ''
   #isRequestInFlight = false
 

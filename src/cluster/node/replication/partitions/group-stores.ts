@@ -20,8 +20,8 @@ type GroupStoresDependencies = Pick<PartitionSplitsDependencies, 'runtime' | 're
 }
 
 /**
- * The cluster's groups as stores for a node's internal use, routed by the map that the node has applied. They bypass
- * the authorizer.
+ * Gives a node's own components a key-value store for each Raft group of the cluster, and routes keys by the partition
+ * maps that the node has applied. These stores bypass the authorizer.
  */
 export class GroupStores {
   readonly #dependencies: GroupStoresDependencies
@@ -43,7 +43,10 @@ export class GroupStores {
     return store
   }
 
-  /** The store with the transaction records of a home group, or of its first successor if it was split. */
+  /**
+   * The store that holds the commit records of cross-partition transactions decided in the group `home`. If that group
+   * was split, it is the store of its first successor.
+   */
   ofRecords(home: GroupId): GroupStore {
     return this.of(firstSuccessorOf(this.#maps, home))
   }

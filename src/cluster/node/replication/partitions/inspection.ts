@@ -11,9 +11,9 @@ import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { LocatedPartition } from './located-partition.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
-/** The timeout for counting one partition. */
+/** The timeout for counting the rows of one partition. */
 const COUNT_MS_MAX = 60_000
-/** Bytes read per step, which blocks the node for about a millisecond. */
+/** The bytes read in one step of counting a partition's rows. A step blocks the node for about a millisecond. */
 const STEP_BYTES = 256 << 10
 const STEP_PAUSE_MS = 1
 
@@ -21,7 +21,7 @@ const STEP_PAUSE_MS = 1
 export interface PartitionLocation {
   readonly key: string
   readonly partition: number
-  /** Null while the queried node knows no leader. */
+  /** The partition's leader; null while the queried node knows none. */
   readonly leader: number | null
   readonly nodes: readonly number[]
 }
@@ -38,13 +38,13 @@ export interface PartitionDistribution {
     readonly from: string
     readonly leader: number | null
     readonly nodes: readonly number[]
-    /** During a move: the nodes that will hold it. */
+    /** While the partition is moving: the nodes that will hold it. */
     readonly movesTo?: readonly number[]
-    /** While its rows are copied for a split: its successors. */
+    /** While the partition's rows are being copied for a split: the partitions that will replace it. */
     readonly splitsInto?: readonly number[]
-    /** The reason for Dure's current or last move of it. */
+    /** The reason for the partition's current or most recent automatic move. */
     readonly reason?: string
-    /** Absent if its leader did not respond. */
+    /** The partition's size; absent if its leader did not respond. */
     readonly size?: PartitionSize
   }[]
 }
@@ -150,7 +150,9 @@ export class PartitionInspection {
   }
 }
 
-/** Adds some rows to `size`, and returns the key to continue from. */
+/**
+ * Performs one step of counting a partition's rows: adds the next rows to `size`, and returns the key to continue from.
+ */
 function countSome(
   view: FrozenTable,
   from: Uint8Array,

@@ -17,7 +17,10 @@ import type { TransactionResolver } from './transaction-resolver.ts'
 
 const POLL_INTERVAL_MS = 200
 const REQUEST_MS_MAX = 1_000
-/** The number of share records read per poll. Each poll continues where the last one ended. */
+/**
+ * How many share records (rows that say that a lease may have keys in a partition) are checked per poll. Each poll
+ * continues where the last one ended.
+ */
 const RECORDS_PER_POLL = 256
 const BACKGROUND_TASKS_MAX = 1_024
 /**
@@ -26,7 +29,8 @@ const BACKGROUND_TASKS_MAX = 1_024
  */
 const SHARE_RECORD_PREFIX = '+shared\0'
 /**
- * This row is attached to the lease and written with each share record, so no record can be written for an ended lease.
+ * The key prefix of a row that is attached to the lease and written in the same commit as each of its share records.
+ * That commit fails if the lease has ended, so no share record can be written for an ended lease.
  */
 const LIVENESS_PREFIX = '+sharing\0'
 const nothing = new Uint8Array(0)
@@ -61,7 +65,9 @@ export class LeaseShares {
   }
 
   /**
-   * Called when a group's leader is about to propose a command. `propose` does so, and answers the request passed to
+   * Prepares a command that involves leases before a group's leader proposes it. For a put in a partition, it first
+   * registers the lease's use of that partition in the system group. For the end of a lease, it delays the response
+   * until the partitions have ended the lease too. `propose` proposes the command, and answers the request passed to
    * it.
    */
   admit(group: Group, command: Command, request: OpenRequest, propose: (request: OpenRequest) => void): void {
@@ -86,7 +92,10 @@ export class LeaseShares {
     )
   }
 
-  /** Starts polling. Called once the cluster has partitions. */
+  /**
+   * Starts the periodic check that removes the keys of ended leases from partitions. Called once the cluster has
+   * partitions.
+   */
   watch(): void {
     this.#timer ??= this.#dependencies.runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
@@ -104,8 +113,9 @@ export class LeaseShares {
   }
 
   /**
-   * Records that the lease has keys in a partition, or ends it there if it is gone. A retried put then still gets the
-   * result of its first attempt.
+   * Records in the system group that the lease has keys in a partition. If the lease is gone, marks it as ended in the
+   * partition instead of failing, so that a retried put still reaches the state machine and gets the result of its
+   * first attempt.
    */
   #share(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`share ${lease} ${group}`, async () => {
@@ -214,7 +224,10 @@ export class LeaseShares {
     }
   }
 
-  /** Work that fails or exceeds the limit is picked up again by a later poll. */
+  /**
+   * Runs a background task, unless too many are running. A task that is skipped or fails is picked up again by a later
+   * poll.
+   */
   #runInBackground(run: () => Promise<unknown>): void {
     if (this.#running.size < BACKGROUND_TASKS_MAX) run().catch(expected)
   }

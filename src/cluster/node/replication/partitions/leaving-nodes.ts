@@ -44,14 +44,18 @@ export class LeavingNodes {
       const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
       const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
       requestVoters(this.#dependencies, partition.id, (voters) => {
-        // The map changes before the voters do, so only the partition's leader can confirm that a node is not needed.
+        // The partition map changes before the Raft membership does, so also ask the partition's leader whether the
+        // node is still a voter. Without a response, assume that it is.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
       })
     }
   }
 
-  /** For a forced removal, which moves nothing: the keyspaces with a partition that has no reachable majority without the node, or no leader. */
+  /**
+   * Reports the keyspaces that a forced removal of `node`, which moves no data, would leave unavailable: those with a
+   * partition that has no leader, or no reachable majority without the node.
+   */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     const partitions = [...this.#dependencies.all()]
     if (partitions.length === 0) return reply([])

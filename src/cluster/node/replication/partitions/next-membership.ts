@@ -6,9 +6,9 @@ import type { Raft } from '../../../../protocols/raft/raft.ts'
 const LAG_MAX = 1_000
 
 /**
- * The next membership change towards the nodes that the map names; undefined if none is due. A joining node catches up
- * before it votes. It is then promoted, and the leaving node removed, in one change, so there is never a moment with an
- * extra voter that could be lost.
+ * The next Raft membership change that moves a partition towards `members`, the nodes that the partition map assigns;
+ * undefined if none is due. A joining node first catches up as a learner. It is then promoted, and the leaving node
+ * removed, in one change, so there is never a moment with an extra voter that could be lost.
  */
 export function nextMembership(
   { membership, progress, lastIndex }: Pick<Raft, 'membership' | 'progress' | 'lastIndex'>,

@@ -13,19 +13,23 @@ import type { LocatedPartition } from './located-partition.ts'
 import type { SuccessorCopies } from './successor-copies.ts'
 import type { SuccessorCopy } from './successor-copy.ts'
 
-/** The first term of a successor partition. All its nodes must start in the same state. */
+/**
+ * The first Raft term of a partition created by a split. It is fixed, because all its nodes must start in the same
+ * state.
+ */
 export const SUCCESSOR_TERM = term(1)
 const POLL_INTERVAL_MS = 5
 const SLOW_POLL_INTERVAL_MS = 500
 /**
- * After this time, a node that missed a split and cannot reach the parent receives the successors by snapshot, like a
- * new node. It does so only once others lead them: a node without rows cannot vote, so if all gave up there would never
- * be a leader.
+ * How long a node that missed a split waits to reach the parent partition. After that, it starts the new partitions
+ * empty and receives their rows by snapshot, like a new node. It does so only once other nodes lead them: a node
+ * without rows cannot vote, so if all nodes gave up there would never be a leader.
  */
 const WAIT_MS_MAX = 30_000
 /**
- * The shorter wait for a node that left the parent before the split. Its replica is stale, and will never receive the
- * seal.
+ * How long a node that left the parent partition before its split waits before it receives the new partitions by
+ * snapshot. It is short, because the node's replica of the parent is stale, and will never receive the entry that
+ * freezes the parent for the split.
  */
 const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000
@@ -57,9 +61,9 @@ interface Waiting {
 }
 
 /**
- * Creates the successors of split partitions. The map names them first. Then the parent's leader seals it, and every
- * node that holds the parent completes the successors' tables from it. A sealed partition never changes, so all of this
- * can be repeated after a crash.
+ * Creates the successors (new partitions) of a partition that is split. First the partition map names them. Then the
+ * parent's leader seals the parent, which stops all writes to it, and every node that holds the parent completes the
+ * successors' tables from its rows. A sealed partition never changes, so all of this can be repeated after a crash.
  */
 export class PartitionSplits {
   readonly #dependencies: InternalDependencies
@@ -77,7 +81,7 @@ export class PartitionSplits {
     this.#dependencies = dependencies
   }
 
-  /** Unfinished work starts over when the node restarts. */
+  /** Stops all work on splits. Unfinished work starts over when the node restarts. */
   close(): void {
     this.#isClosed = true
   }
@@ -96,14 +100,14 @@ export class PartitionSplits {
   }
 
   /**
-   * Whether `begun` was or will be called for a partition. It must not be hosted in any other way, because its table
-   * may be replaced at any moment.
+   * Whether this class is starting a partition or has started it, by calling `begun`. Other code must not host such a
+   * partition, because its table may be replaced at any moment.
    */
   isBeginning(id: GroupId): boolean {
     return this.#beginning.has(id)
   }
 
-  /** Called when a leader is heard for a partition that has not started here. */
+  /** Called when this node receives a message from the leader of a partition that it has not started yet. */
   heardLeader(id: GroupId): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined || !this.#hasTimedOut(waiting)) return
@@ -119,7 +123,10 @@ export class PartitionSplits {
     return runtime.clock.monotonicMs() - sinceMs >= waitMsMax
   }
 
-  /** Prepares a partition and calls `begun`: either with its rows, or empty, to be filled by a snapshot. */
+  /**
+   * Prepares a partition created by a split, and calls `begun` when it can be hosted: either with the rows copied from
+   * its parent, or empty, to be filled by a snapshot.
+   */
   begin(found: LocatedPartition): void {
     const { id } = found.partition
     if (this.#beginning.has(id)) return

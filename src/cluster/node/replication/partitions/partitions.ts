@@ -40,7 +40,7 @@ const POLL_INTERVAL_MS = 500
 
 export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly self: NodeId
-  /** The system group, whose rows hold the map. */
+  /** The system group, whose rows hold the partition maps. */
   readonly system: Group
   readonly groups: HostedGroups
   readonly log: Log
@@ -55,8 +55,8 @@ export interface PartitionsDependencies extends PartitionSplitsDependencies {
 }
 
 /**
- * The partitions of a node: follows the map in the system group, hosts the partitions assigned to this node, and locates
- * the others.
+ * Manages the partitions on a node: follows the partition maps in the system group, hosts the partitions assigned to
+ * this node, and locates the others.
  */
 export class Partitions {
   readonly leases: LeaseShares
@@ -132,13 +132,13 @@ export class Partitions {
     this.#isStarted = true
   }
 
-  /** Applies the changes to the map since the last iteration. */
+  /** Applies the changes made to the partition maps since the last event-loop iteration. */
   runIteration(): void {
     this.#planner.runIteration()
     this.#follow()
   }
 
-  /** Undefined if there are no partitions. */
+  /** The partition counts and IDs for the node's status. Undefined if there are no partitions. */
   get status(): PartitionsStatus | undefined {
     if (this.#known.size === 0) return undefined
     const { self, groups } = this.#dependencies
@@ -186,7 +186,8 @@ export class Partitions {
   refusesWatch(id: GroupId, request: WatchRequest): ErrorResponse | undefined {
     const { system } = this.#dependencies
     if (id === system.id) {
-      // A watch positioned before the split first receives the changes made here until then.
+      // Refuse a watch on a keyspace that has been split into partitions. A watch positioned before the split is
+      // accepted, so that it first receives the changes made in the system group until then.
       const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
       return split === undefined ? undefined : watchesSplit(split)
     }
@@ -227,7 +228,7 @@ export class Partitions {
     this.#leavingNodes.ask(node, reply)
   }
 
-  /** See `LeavingNodes.strandedBy`. */
+  /** Reports the keyspaces that a forced removal of `node` would leave unavailable; see `LeavingNodes.strandedBy`. */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     this.#leavingNodes.strandedBy(node, reply)
   }
@@ -245,7 +246,8 @@ export class Partitions {
       return true
     }
     if (id !== this.#dependencies.system.id) {
-      // The authorizer checked the request by its action, so only `distribution` may return the partition's size.
+      // The authorizer checked permissions for the request's action, so return the partition's size only for the action
+      // `distribution`. Any other action would obtain it without that permission.
       if (request.action === 'distribution') this.#inspection.count(id, reply)
       else
         reply(
@@ -285,7 +287,8 @@ export class Partitions {
     const isCurrent = this.#known.has(id)
     if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
       return this.#forwarder.send(id, request, timeoutMs, open)
-    // A replica that was moved away would serve stale rows forever. Other requests need a leader, to which the group
+    // Refuse a request for a partition that no longer exists. Also refuse an eventual read, because a local replica
+    // that was moved away would serve stale rows forever. Other requests need the leader, to which the local group
     // redirects them.
     const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
     if (isRefused) this.#dependencies.open.finish(open, this.notHostedError(id))
@@ -293,8 +296,8 @@ export class Partitions {
   }
 
   /**
-   * Whether a request to a split partition must be forwarded. A write may be a retry, and only the nodes that still
-   * hold that partition know its outcome.
+   * Whether a request to a partition that has since been split must still be forwarded to its nodes. A write may be a
+   * retry, and only the nodes that still hold the old partition know the outcome of the first attempt.
    */
   #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
     return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#forwarder.canReach(id)
@@ -319,7 +322,8 @@ export class Partitions {
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
     if (found === undefined && group.stateMachine.ownedRange.isSealed) return group
-    // A replica that was partitioned during its move still considers itself a voter, and never learns of a later seal.
+    // Being a voter is not enough: a replica that was unreachable while it was moved away still considers itself one,
+    // and never learns of a later split. So it must also know a leader, or be named in the partition map.
     const isKept =
       isVoter &&
       (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
@@ -378,8 +382,8 @@ export class Partitions {
   }
 
   /**
-   * Hosts the parents of a partition that this node still holds, because a node that missed the seal needs a majority
-   * of the parent to learn of it.
+   * Hosts the partitions from which this one was split, if this node still has their data. A node that missed the entry
+   * that froze a parent for the split can learn of it only from a majority of that parent's replicas.
    */
   #hostParents({ keyspace, map, partition: { parents = [] } }: LocatedPartition): void {
     const { groups, isKnown } = this.#dependencies
@@ -396,8 +400,9 @@ export class Partitions {
     const { self, groups, isKnown } = this.#dependencies
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
-    // The map changes before the voters do: a replica that it no longer names may still vote, and so may that replica's
-    // successors.
+    // Also host a partition that the map no longer assigns to this node, if the node has its data or hosts its parent.
+    // The map changes before the Raft membership does, so the replica may still be a voter, and so may the partitions
+    // split from it.
     return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 
@@ -406,7 +411,8 @@ export class Partitions {
     if (this.#isDeleted(id)) return
     assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
-    // A node that is not a founder, or did not hold the parent, starts without voters and learns them from the others.
+    // Only the initial members of a partition that was not created by a split start with a list of voters. On any other
+    // node, the voters come from the table copied from the parent, or from the other replicas.
     const voters = founders.includes(self) && parents === undefined ? founders : []
     let group: Group
     try {

@@ -18,7 +18,10 @@ interface PlannerDependencies {
   readonly ask: (request: Request, reply: (response: Response) => void) => void
   /** Nodes that are about to leave the cluster. */
   readonly isLeaving: (node: NodeId) => boolean
-  /** See `RetiredPartitions`. */
+  /**
+   * Returns the partition map with the split parent partitions that are no longer needed marked as gone, or undefined
+   * if there are none; see `RetiredPartitions`.
+   */
   readonly withoutUnneeded: (map: PartitionMap) => PartitionMap | undefined
 }
 
@@ -29,8 +32,8 @@ interface PlannerDependencies {
 export class Planner {
   readonly #dependencies: PlannerDependencies
   /**
-   * Identifies the maps and nodes for which nothing had to move. Checking all partitions in every iteration would be
-   * too expensive.
+   * A fingerprint of the partition maps and nodes for which nothing had to move, so that the check is skipped until
+   * they change. Checking all partitions in every event-loop iteration would be too expensive.
    */
   #idle = ''
   #isRequestInFlight = false
@@ -46,11 +49,14 @@ export class Planner {
     if (this.#isRequestInFlight || this.#isClosed || raft.role !== 'leader') return
     const splitRequest = keyspaces.splitRequests.find(([keyspace]) => this.#isEmpty(keyspace))
     if (splitRequest !== undefined) return this.#split(...splitRequest)
-    // Wait until a joint configuration has ended.
+    // Replace the nodes that have left only when no membership change (joint consensus) is in progress.
     if (keyspaces.maps.size > 0 && raft.membership.votersOutgoing.length === 0) this.#replace()
   }
 
-  /** On any node: commits a map to replace the one applied here, unless another commit is in flight. */
+  /**
+   * Commits a new partition map for a keyspace in place of the one that this node has applied, unless another such
+   * commit is in flight. It may be called on any node.
+   */
   propose(keyspace: string, map: PartitionMap): void {
     if (this.#isRequestInFlight || this.#isClosed) return
     const key = partitionsKey(keyspace)
@@ -69,7 +75,10 @@ export class Planner {
     this.#isClosed = true
   }
 
-  /** Keys may have been written since the split was requested. The keyspace then stays unsplit. */
+  /**
+   * Whether the keyspace has no keys, which its initial split requires. If keys were written since the split was
+   * requested, the keyspace stays unsplit.
+   */
   #isEmpty(keyspace: string): boolean {
     return this.#count(utf8(`${keyspace}\0`)).rowCount === 0
   }
@@ -85,7 +94,8 @@ export class Planner {
         { key: partitionsKey(keyspace), version: absent },
         { key: splitRequest, version: stateMachine.get(splitRequest).version },
       ],
-      // Partition IDs are never reused, so no other map may have been added either.
+      // Commit only if the keyspace is still empty and no other partition map was added, because another map could have
+      // taken the same partition IDs, which must never be reused.
       ranges: [this.#count(utf8(`${keyspace}\0`)), this.#count(partitionsKey(''))],
     })
   }

@@ -34,7 +34,7 @@ export function doomedCluster(nodeCount: number, seed = 1) {
       members.map(({ id }) => `node/${id}`),
     )
 
-  /** Runs `work` to its end, or until `isOver`. */
+  /** Runs `work` on a simulated client until it finishes, or until `isOver` returns true. */
   async function byClient(
     work: (store: ClientStore, runtime: Runtime) => Promise<unknown>,
     isOver?: () => boolean,
@@ -88,14 +88,14 @@ export function doomedCluster(nodeCount: number, seed = 1) {
     /** Drops all further messages of this Raft group to the node. */
     deafen: (node: SimulatedNode, id: number) =>
       messages.lose((_from, to, group) => Number(to) === node.id && group === id),
-    /** All nodes crash, and their directories are inspected. */
+    /** Crashes all nodes, and returns a report on each one's data directory. */
     async inspect(): Promise<DirectoryReport[]> {
       crashAll()
       const reports: DirectoryReport[] = []
       for (const node of members) reports.push(await onStopped(node, inspectDirectory))
       return reports
     },
-    /** All nodes crash, and one continues alone. */
+    /** Crashes all nodes, and recovers `left` as a new cluster of one node. */
     async recover(left: SimulatedNode): Promise<DirectoryReport> {
       crashAll()
       const report = await onStopped(left, forceNewCluster)
