@@ -1,5 +1,6 @@
 /**
- * `dure`: `open`, and the blocks that it gives access to.
+ * `dure`: the main entry point. `open` returns the object that gives access to keyspaces, queues, locks and the other
+ * building blocks.
  *
  * ```ts
  * import { open } from 'dure'

@@ -13,7 +13,10 @@ export interface JitteredBackoff extends Omit<Backoff, 'jitter'> {
   readonly jitter: 'equal' | 'full'
 }
 
-/** Keeps the power finite, because a `firstMs` of 0 times infinity is not a number. */
+/**
+ * Caps the exponent of the backoff so that the power stays finite. Otherwise a `firstMs` of 0 times infinity would be
+ * NaN.
+ */
 const EXPONENT_MAX = 64
 
 /**

@@ -1,10 +1,14 @@
 const encoder = new TextEncoder()
-/** A key may begin with U+FEFF, as the first field of a CSV file does. By default it would be dropped. */
+/**
+ * `ignoreBOM` keeps a leading U+FEFF, which the decoder would otherwise drop. A key may begin with one, as the first
+ * field of a CSV file does.
+ */
 const decoder = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
 
 /**
- * V8 keeps the bytes of an array up to this size in its heap, where making one is cheap. `buffer`, `subarray` and any call into native code move them
- * out, which takes twenty times as long. So small arrays are copied and read by loops.
+ * V8 stores typed arrays up to this size inside its heap, where they are cheap to create. Using `buffer` or `subarray`,
+ * or passing one to native code, moves its bytes out of the heap, which takes twenty times as long. So arrays this
+ * small are copied and read with plain loops.
  */
 export const IN_HEAP_BYTES_MAX = 64
 
@@ -28,8 +32,8 @@ export function text(bytes: Uint8Array): string {
 }
 
 /**
- * The string after an ASCII prefix. Undefined, without decoding anything, if the bytes lack the prefix or nothing
- * follows it.
+ * Decodes the bytes that follow an ASCII prefix. Returns undefined, without decoding anything, if the bytes lack the
+ * prefix or nothing follows it.
  */
 export function textAfter(prefix: string, bytes: Uint8Array): string | undefined {
   if (bytes.length <= prefix.length) return undefined
@@ -85,7 +89,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length--
   if (length === 0) return undefined
-  // `slice` would return a view of a Buffer, and the increment would change the argument.
+  // Copy without using `slice`: on a Buffer it returns a view, so incrementing the last byte would modify the argument.
   const end =
     length > IN_HEAP_BYTES_MAX ? new Uint8Array(prefix.subarray(0, length)) : smallCopy(prefix, 0, length)
   end[length - 1]!++

@@ -11,14 +11,20 @@ export interface Caller {
 
 /** A caller whose request one node has authorized and forwards to another. */
 export interface ForwardedCaller extends Caller {
-  /** The first node's applied index at that time, in the log that holds the users. */
+  /**
+   * The forwarding node's applied log index when it authorized the request. A node that has applied more of the log
+   * checks the caller again, because the user may have changed since.
+   */
   readonly admittedAt: number
 }
 
-/** A token contains its user's name, so that the user can be looked up directly. */
+/**
+ * Matches an access token, `dure_<user name>_<secret>`. It contains the name so that the user can be looked up
+ * directly.
+ */
 const TOKEN = new RegExp(`^dure_(${NAME_PATTERN})_[A-Za-z0-9_-]{43}$`)
 
-/** `secret`: 32 random bytes in base64url. */
+/** Builds a user's access token. `secret` is 32 random bytes in base64url. */
 export const tokenOf = (name: string, secret: string): string => `dure_${name}_${secret}`
 
 /** The user name that a token claims, or undefined if the string is not a token. */

@@ -61,7 +61,8 @@ function checkUnknown(
   const known = Object.hasOwn(misplaced, name) ? misplaced[name] : undefined
   if (typeof known === 'string') refuse(found, known)
   const meant = known?.meant ?? similarName(name, Object.keys(names))
-  // If the correct name is also set, the similar one is the caller's own property.
+  // Report the unknown property as a typo only if the correctly spelled option is not set too. If both are set, the
+  // unknown one is probably the caller's own data.
   if (meant !== undefined && values[meant] === undefined) refuse(found, `did you mean "${meant}"?`)
 }
 

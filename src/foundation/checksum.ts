@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 
-/** Up to this size, a table-driven loop is faster than the call into native code. */
+/** For inputs up to this size, computing the CRC with a table in JavaScript is faster than calling into native zlib. */
 const LOOP_BYTES_MAX = 32
 
 const table = new Int32Array(256).map((_, byte) => {

@@ -10,15 +10,21 @@ export interface ErrorDetails {
   readonly cause?: ErrorDetails
 }
 
-/** Details are stored in the row of a job or an event, next to its data. */
+/**
+ * The maximum length of an error's details as JSON. They must stay small, because they are stored in the row of a job
+ * or an event, next to its data.
+ */
 const JSON_CHARACTERS_MAX = 5_000
 const MESSAGE_CHARACTERS_MAX = 2_000
 const LABEL_CHARACTERS_MAX = 100
 const CAUSES_MAX = 4
-/** Shown for a thrown object without a message, such as a `Response` or the body of one. */
+/** The fields used to describe a thrown object that has no message, such as a `Response` or a parsed response body. */
 const DIAGNOSTIC_FIELDS = ['code', 'status', 'statusCode', 'error', 'reason', 'type']
 
-/** Describes any thrown value, with its stack and its chain of causes. Never throws. Pass the runtime if the result is stored. */
+/**
+ * Describes any thrown value, with its stack and its chain of causes. Never throws. If the result will be stored, pass
+ * the runtime as the options: a simulated runtime sets `omitsStacks`, so that runs do not depend on file paths.
+ */
 export function errorDetails(
   thrown: unknown,
   { omitsStacks = false }: { readonly omitsStacks?: boolean } = {},
@@ -50,14 +56,20 @@ function detailsOf(thrown: unknown, bounds: Bounds, causesLeft: number): ErrorDe
   }
 }
 
-/** A stack begins with the message. A long message must not push out the frames. */
+/**
+ * Shortens a stack trace. The message at its start is truncated separately, so that a long one does not push out the
+ * frames.
+ */
 function shortStack(stack: string, charactersMax: number): string {
   const frames = stack.indexOf('\n    at ')
   if (frames === -1) return shortened(stack, charactersMax)
   return shortened(stack.slice(0, frames), charactersMax >> 2) + shortened(stack.slice(frames), charactersMax)
 }
 
-/** Redacts before it cuts: a cut could remove the `@` that marks a password. */
+/**
+ * Redacts the passwords in a string, and then truncates it. Truncating first could remove the `@` by which a password
+ * is recognized.
+ */
 const shortened = (text: string, charactersMax: number): string =>
   redactPasswords(text.slice(0, 2 * MESSAGE_CHARACTERS_MAX))
     .slice(0, charactersMax)
@@ -80,7 +92,8 @@ function messageOf(thrown: unknown, isNested = false): string {
     })
     return shown.length === 0 ? described(thrown) : `${described(thrown)} with ${shown.join(', ')}`
   } catch {
-    // A cycle, a BigInt or a revoked proxy. The original failure is still reported, without its message.
+    // The message could not be converted, because of a cycle, a BigInt or a revoked proxy. Use a placeholder, so that
+    // the original failure is still reported.
     return 'an error whose message cannot be converted to a string'
   }
 }

@@ -64,12 +64,14 @@ export class DureError extends Error {
   readonly retryable: boolean
   /** How long to wait before a retry; set when the server asked to slow down. */
   readonly retryAfterMs: number | undefined
-  /** Set when one value could not be read. Pass it as `from` to `watch` or `list` to resume the iteration. */
+  /**
+   * Set if a `watch` or `list` failed because one value could not be read. Pass it as their `from` option to resume.
+   */
   readonly cursor: Branded<string, 'Cursor'> | undefined
 
   constructor(code: ErrorCode, message: string, options: DureErrorOptions = {}) {
     const { cause } = options
-    // Programs in JavaScript may pass anything as the message.
+    // Convert the message to a string, because plain JavaScript callers may pass any value.
     super(
       redactPasswords(String(message ?? '')),
       cause === undefined ? undefined : { cause: redactCause(cause) },
@@ -82,8 +84,9 @@ export class DureError extends Error {
   }
 }
 
-// A program can contain several copies of this module: Next.js bundles each route separately. `instanceof DureError` accepts the
-// errors of all copies. Subclasses inherit the method, and keep the ordinary check.
+// A marker that makes `instanceof DureError` accept errors from every copy of this module. A program can contain
+// several copies: Next.js, for example, bundles each route separately. Subclasses of `DureError` keep the ordinary
+// `instanceof` check.
 const BRAND = Symbol.for('dure.error')
 Object.defineProperty(DureError.prototype, BRAND, { value: true })
 Object.defineProperty(DureError, Symbol.hasInstance, {
@@ -94,7 +97,7 @@ Object.defineProperty(DureError, Symbol.hasInstance, {
 })
 
 export interface DureErrorOptions {
-  /** Defaults to `failed`. */
+  /** Whether the call that threw may have taken effect (default `failed`, which means that it did not). */
   readonly outcome?: Outcome
   readonly retryable?: boolean
   readonly retryAfterMs?: number

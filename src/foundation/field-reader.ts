@@ -64,7 +64,7 @@ export class FieldReader {
     return this.#high * TWO_TO_32 + this.#low
   }
 
-  /** All 64 bits in hexadecimal, for IDs. */
+  /** The current field's 64 bits in hexadecimal, for IDs that do not fit in a number. */
   get hex(): string {
     return this.#high.toString(16).padStart(8, '0') + this.#low.toString(16).padStart(8, '0')
   }
@@ -96,7 +96,7 @@ export class FieldReader {
     return (a! | (b! << 8) | (c! << 16) | (d! << 24)) >>> 0
   }
 
-  /** Reads two 32-bit halves, because IDs use all 64 bits. */
+  /** Reads a varint into two 32-bit halves, because IDs use all 64 bits and would not fit in one number. */
   #readVarint(): void {
     let low = 0
     let high = 0

@@ -2,7 +2,7 @@
 declare const brand: unique symbol
 export type Branded<Value, Name extends string> = Value & { readonly [brand]: Name }
 
-/** A cluster member, from 1. An ID is never reused after its member is removed. */
+/** The ID of a cluster member, starting at 1. An ID is never reused after its member is removed. */
 export type NodeId = Branded<number, 'NodeId'>
 /**
  * The id of a Raft group; a node hosts many. Group 0 is the system group, also called the first group. It holds the
@@ -13,13 +13,16 @@ export type GroupId = Branded<number, 'GroupId'>
 export type Term = Branded<number, 'Term'>
 /** A position in a Raft log; the first entry has index 1. */
 export type LogIndex = Branded<number, 'LogIndex'>
-/** A client's session; 0 means "no session". */
+/** The ID of a client's session with the cluster; 0 means "no session". */
 export type SessionId = Branded<number, 'SessionId'>
 
-/** A lease: the index of the entry that granted it. */
+/** The ID of a lease, which is the index of the Raft log entry that granted it. */
 export type LeaseId = Branded<number, 'LeaseId'>
 
-/** The largest node ID. Higher endpoint numbers identify client connections. */
+/**
+ * The largest node ID. Nodes and client connections share one space of endpoint numbers, and higher numbers belong to
+ * clients.
+ */
 export const NODE_ID_MAX = 0xffff
 
 export const nodeId = (value: number): NodeId => value as NodeId

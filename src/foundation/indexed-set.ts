@@ -1,14 +1,15 @@
 /** An item that stores its own index, so that it can be deleted without a search. */
 export interface Indexed {
-  /** -1 while it is in no set. Only the set writes it. */
+  /** The item's position in its set's array, or -1 while it is in no set. Only the set writes it. */
   setIndex: number
 }
 
 /**
  * An unordered set for items that are added and deleted thousands of times a second, such as open calls.
  *
- * V8 keeps the tables that a `Set` has outgrown, with all their items, until the next major collection. Many short
- * calls would then be retained for seconds, and the garbage collector would copy them repeatedly.
+ * It replaces the built-in `Set`, for which V8 keeps outgrown hash tables, with all their items, until the next major
+ * collection. Many finished calls would then be retained for seconds, and the garbage collector would copy them
+ * repeatedly.
  */
 export class IndexedSet<Item extends Indexed> {
   readonly #items: Item[] = []

@@ -1,7 +1,10 @@
 import { documentText } from './bytes.ts'
 import { DureError } from './errors.ts'
 
-/** Levels of arrays and objects. `JSON.stringify` and other recursive code overflow the stack at a few thousand. */
+/**
+ * The maximum nesting depth of arrays and objects in a JSON value. `JSON.stringify` and other recursive code overflow
+ * the stack at a few thousand levels.
+ */
 export const JSON_DEPTH_MAX = 1_000
 
 const [QUOTE, BACKSLASH, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [
@@ -31,7 +34,7 @@ export function checkDepthIfJson(bytes: Uint8Array): void {
     if (!isTooDeep(json)) return
     JSON.parse(json)
   } catch {
-    // It is not JSON, so no reader will take it for a nested value.
+    // The bytes are not valid JSON, so no reader will parse them as a nested value, and the depth limit does not apply.
     return
   }
   throw nestedTooDeeply()
@@ -52,8 +55,8 @@ function isTooDeep(json: string): boolean {
 }
 
 /**
- * Counts a bracket, and stops once the count exceeds the depth limit. This is much faster than measuring the depth, and
- * rules out most values.
+ * Counts the occurrences of an opening bracket, stopping once the count exceeds the depth limit. JSON with fewer
+ * brackets than the limit cannot be too deep, and counting is much faster than measuring the depth.
  */
 function count(json: string, bracket: string): number {
   let found = 0

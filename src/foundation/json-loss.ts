@@ -47,7 +47,8 @@ function findLossInObject(object: object): JsonLoss | undefined {
     const field = fields[name]
     if (field === undefined) continue
     const lost = findJsonLoss(field)
-    // Inherited fields are not stored, and an object's own `toJSON` is trusted.
+    // Ignore a loss in an inherited field, which JSON does not store, and in an object with `toJSON`, which controls
+    // its own output.
     if (lost === undefined || !Object.hasOwn(fields, name) || hasToJson(object)) continue
     return { path: `${pathSegment(name)}${lost.path}`, part: lost.part }
   }
@@ -57,17 +58,20 @@ function findLossInObject(object: object): JsonLoss | undefined {
 const hasToJson = (value: unknown): boolean =>
   typeof (value as { readonly toJSON?: unknown } | undefined)?.toJSON === 'function'
 
-/** An invalid Date's `toJSON` returns null. */
+/** Whether the value is an invalid Date, which `JSON.stringify` silently turns into null. */
 const isInvalidDate = (value: unknown): boolean =>
   Object.prototype.toString.call(value) === '[object Date]' && Number.isNaN(Number(value))
 
-/** Includes objects of another realm, whose prototype is that realm's `Object.prototype`. */
+/**
+ * Whether the object is a plain object, including one from another realm (such as a `vm` context), which has its own
+ * `Object.prototype`.
+ */
 function isPlain(object: object): boolean {
   const prototype = Object.getPrototypeOf(object)
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** Whether the object's content is not in its enumerable fields. */
+/** Whether the object keeps its content outside its enumerable fields, as a Map does, so that JSON would lose it. */
 const hasHiddenState = (object: object): boolean =>
   object instanceof Map ||
   object instanceof Set ||

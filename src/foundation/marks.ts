@@ -68,7 +68,10 @@ export const markNames = [
   'storage/torn-tail-cut',
 ] as const
 
-/** Paths that fewer than one seed in five reaches. They are required only of runs with many seeds. */
+/**
+ * The coverage marks of code paths that fewer than one simulation seed in five reaches. Only test runs with many seeds
+ * must reach them.
+ */
 export const rareMarks: ReadonlySet<string> = new Set([
   'node/restored-with-reset-log',
   'raft/hung-disk-step-down',

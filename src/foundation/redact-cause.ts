@@ -1,7 +1,10 @@
 import { redactPasswords } from './redact.ts'
 
 const DEPTH_MAX = 4
-/** `console.error` prints these although they are not enumerable. The stack repeats the message. */
+/**
+ * The fields of an error that must be redacted even though they are not enumerable, because `console.error` prints
+ * them. The stack repeats the message, and is redacted along with it.
+ */
 const PRINTED_FIELDS = ['message', 'cause', 'errors']
 
 /**
@@ -17,7 +20,8 @@ export function redactCause(cause: unknown, depth = 0): unknown {
     const items = cause.map((item) => redactCause(item, depth + 1))
     return items.every((item, i) => Object.is(item, cause[i])) ? cause : items
   } catch {
-    // A getter has thrown, or the cause is a revoked proxy. That must not replace the error that is being created.
+    // Redaction failed, because a getter threw or the cause is a revoked proxy. Return the cause unchanged, so that
+    // this failure does not replace the error that is being created.
     return cause
   }
 }
@@ -31,7 +35,8 @@ function redactError(error: Error, depth: number): Error {
   })
   if (changed.length === 0) return error
   const copy: Error = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
-  // `name` and `code` may be getters that need the original's private state.
+  // Copy `name`, `message` and `code` as plain values. They may be getters that need private state, which the copy
+  // lacks.
   const kept = [...Object.getOwnPropertyNames(error), 'name', 'message', 'code']
     .filter((name) => name in error)
     .map((name) => [name, fields[name]] as const)

@@ -2,23 +2,35 @@
 
 const MAY_HAVE_PASSWORD = /@|:\/\/|pass|pwd/i
 
-/** `password=…` in a query string, in a string of ODBC, or in one of libpq, where the value may be quoted. */
+/**
+ * Matches `password=…` in a URL's query string, and in ODBC and libpq connection strings, where the value may be
+ * quoted.
+ */
 const KEYWORD_PASSWORDS = [
   /([?&](?:ssl)?(?:password|passwd|pwd)=)(?:\\.|[^\s&"\\])+(?<!')/gi,
   /(; ?(?:password|pwd)=)(?:\\.|[^\n;"\\]){1,1024}(?<!')/gi,
   /((?<![?&]|[?&]ssl|; ?)(?:password|passwd|pwd) ?= ?)(?:'(?:\\.|[^\n'\\]){0,1024}'|\\?"[^\n"]{1,1024}"(?!\w)|(?:\\.|[^\s"\\])+(?<!'))/gi,
 ]
 const QUOTED = /(?<![\w\\])(?:"(?:\\.|[^\n"\\]){1,2048}"|'[^\n']{1,2048}')/g
-/** In a URL that is not quoted, a password with spaces ends at the next `@`. */
+/**
+ * Matches a URL password that contains spaces. If the URL is not quoted, the password is taken to end at the next `@`.
+ */
 const SPACED_PASSWORD = /(:\/\/[^\s:/?#[]{0,256}:)(?!\d{1,5}\b)[^\s@"](?:(?!:\/\/|: )[^\n@"]){0,128}@/g
-/** A database URL that lost its `@host`, for example to a shell that cut it at `&`. */
+/**
+ * Matches the password of a database URL that has lost its `@host` part, for example because a shell cut it off at `&`.
+ */
 const CUT_PASSWORD = /(?<!https?)(:\/\/[^\s:/?#[@]{0,256}:)(?!\d{1,5}\b|port\b)(?:\\.|[^\s"\\])+(?<!')/
 
-/** `http://host:8080/@alice` has a port and a path, and no password. */
+/**
+ * Matches `://user:` before a password. It excludes URLs like `http://host:8080/@alice`, where the colon starts a port.
+ */
 const USER_AFTER_SCHEME = /:\/\/[^\s:/?#[]{0,256}:(?<!https?:\/\/[^\s:/]{0,256}:(?=\d{1,5}[/?]))(?=\S)/
 /** Matches `user:` in an address without a scheme. It excludes the colon of a scheme or of a drive letter. */
 const USER_WITHOUT_SCHEME = /[\p{L}\p{N}_]:(?![/\\]|\d{1,5}\/)(?=\S)/u
-/** Distinguishes `app:secret@db/shop` from a key such as `user:alice@example.com`. */
+/**
+ * Matches an `@` followed by what looks like a server address. This distinguishes `app:secret@db/shop`, which has a
+ * password, from a key such as `user:alice@example.com`.
+ */
 const SERVER = /^@(?:[\w.-]{1,256}(?::\d|[/(])|\[|localhost\b|\d{1,3}\.\d{1,3}\.\d)/
 
 /**
@@ -38,10 +50,15 @@ export function redactPasswords(text: string): string {
     )
 }
 
-/** Like `redactPasswords`, for one whole argument that was refused. Anything of the form `user:password@host` counts as an address. */
+/**
+ * Like `redactPasswords`, but for a single argument that an error message quotes. It is stricter: anything of the form
+ * `user:password@host` counts as an address.
+ */
 export const redactArgument = (argument: string): string => redactPasswords(redactUserInfo(argument, true))
 
-/** The password runs from the colon after the user to the last `@`. */
+/**
+ * Redacts the password in `user:password@host`. It is taken to run from the colon after the user name to the last `@`.
+ */
 function redactUserInfo(text: string, isAddress: boolean): string {
   const at = text.lastIndexOf('@')
   if (at === -1) return text

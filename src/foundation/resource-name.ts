@@ -2,7 +2,10 @@ import { described } from './described.ts'
 import { DureError } from './errors.ts'
 
 export const NAME_CHARACTERS_MAX = 63
-/** Names become parts of keys, URLs and metric labels, so all kinds of resource share one small alphabet. Without anchors. */
+/**
+ * The pattern, without anchors, of a valid name for a queue, keyspace, user or other resource. Names become parts of
+ * keys, URLs and metric labels, so only a few characters are allowed.
+ */
 export const NAME_PATTERN = `[a-z][a-z0-9-]{0,${NAME_CHARACTERS_MAX - 1}}`
 const NAME = new RegExp(`^${NAME_PATTERN}$`)
 

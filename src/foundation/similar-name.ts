@@ -18,7 +18,8 @@ function isSimilar(letters: string, known: string): boolean {
   if (known.endsWith('ms') && letters.startsWith(known.slice(0, -2))) {
     if (UNIT.test(letters.slice(known.length - 2))) return true
   }
-  // Short names are within one typo of too many other words, and a plural counts as a different word.
+  // Treat a one-letter difference as a typo only for longer names, because short names are that close to too many other
+  // words. A plural also counts as a different word.
   return known.length >= TYPO_LENGTH_MIN && letters !== `${known}s` && differsByOneEdit(letters, known)
 }
 

@@ -27,7 +27,10 @@ export function toJson(value: unknown): string {
   return json
 }
 
-/** `JSON.stringify` describes a cycle well, but gives no path for a BigInt. */
+/**
+ * Converts an error of `JSON.stringify` to a `DureError`. The native message is good enough for a cycle, but does not
+ * say where in the value a BigInt is.
+ */
 function toStringifyError(value: unknown, cause: unknown): DureError {
   const message = cause instanceof Error ? cause.message.replaceAll(/\s+/g, ' ') : String(cause)
   if (message.includes('Maximum call stack size')) return nestedTooDeeply(cause)

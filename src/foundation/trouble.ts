@@ -1,4 +1,4 @@
-/** Something that the operator of the application should know. It is also logged. */
+/** A problem that the application's operator should know about, as passed to `onTrouble`. It is also logged. */
 export interface Trouble {
   /**
    * - `dead-letter`: a job or an event was dead-lettered.
@@ -10,7 +10,7 @@ export interface Trouble {
    * - `cluster`: a node reports on its majority, its replicas or dead letters.
    */
   readonly kind: 'dead-letter' | 'resting' | 'stuck' | 'failed' | 'handler-error' | 'unusual' | 'cluster'
-  /** The block that is affected: `group payment of topic orders`. */
+  /** Names the affected queue, topic or other building block, for example `group payment of topic orders`. */
   readonly where: string
   /** The latest error, or a description of what is unusual. */
   readonly error: string

@@ -4,7 +4,10 @@ import { described } from '../foundation/described.ts'
 import { internal } from '../foundation/internal.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 
-/** Returns the components behind the first argument of `call`. Throws `invalid` if that is not a `Dure`. */
+/**
+ * Returns the internal components of a `Dure` instance. Throws `invalid` if the argument is not one; `call` is the name
+ * of the public function, for the error message.
+ */
 export function componentsOf(dure: Dure, call: string): Components {
   return (
     dure?.[internal] ??

@@ -82,7 +82,8 @@ export function sessions(
   return (request, response, next) => {
     const session = sessions.of((name) => request.headers[name]?.toString())
     const writeHead = response.writeHead
-    // Node calls `writeHead` before it sends the first byte, even if the handler does not.
+    // Wrap `writeHead` to add the session's headers at the last moment. Node calls it before sending the first byte,
+    // even if the handler does not.
     response.writeHead = (...head: unknown[]) => {
       for (const [name, value] of sessions.headersFor(session)) response.appendHeader(name, value)
       return Reflect.apply(writeHead, response, head)
@@ -161,7 +162,8 @@ export function adminApp<Request extends ParsedRequest = ParsedRequest>(
         for (const [name, value] of result.headers) response.setHeader(name, value)
         response.end(body)
       })
-      // Express would treat a thrown `undefined` or 'route' as a request to continue.
+      // Wrap a thrown non-object in an Error, because Express treats `next(undefined)` and `next('route')` as requests
+      // to continue.
       .catch((cause: unknown) =>
         next(typeof cause === 'object' && cause !== null ? cause : new Error(`authorize threw ${cause}`)),
       )

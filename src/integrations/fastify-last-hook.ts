@@ -35,6 +35,7 @@ function preHandlersOf(request: object): unknown {
   const key = Object.getOwnPropertySymbols(request).find(
     ({ description }) => description === 'fastify.context',
   )
-  // Early releases of Fastify 4 have a plain property.
+  // Fastify keeps the route's context under a symbol, except in early releases of Fastify 4, which use
+  // `request.context`.
   return Reflect.get(request, key ?? 'context')?.preHandler
 }

@@ -118,7 +118,9 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
     hooks.addHook('preHandler', (request, reply, next) => {
       const head = headOf(request)
       if (idempotencyKeyOf(head) === undefined) return handle(request, reply, next)
-      // Any later hook may authenticate, so a replay has to wait for all of them. They may also change the body.
+      // Look up the idempotency key only after the route's other `preHandler` hooks, because any of them may
+      // authenticate the caller, which must happen before a stored response is replayed. Fingerprint the body now,
+      // because they may change it.
       handleLast(request)
       const body = nodeRequestBody(reply.request.raw, request, bodyBytesMax)
       bodies.set(request, body)
@@ -178,7 +180,10 @@ function sendReplacement(reply: Reply, replacement: Replacement): void {
   reply.send(Buffer.from(replacement.body))
 }
 
-/** Fastify discards a stream if the caller has disconnected. The retry needs its content, so it is read here. */
+/**
+ * Reads a streamed response body into memory. Fastify would discard the stream if the client has disconnected, but the
+ * content must be stored so that the client's retry can be answered with it.
+ */
 async function withoutStream(reply: Reply, payload: unknown): Promise<unknown> {
   if (Object.prototype.toString.call(payload) === '[object Response]') {
     const { status, headers, body } = payload as Response
@@ -277,7 +282,8 @@ export function adminApp<Request extends FastifyRequest = FastifyRequest>(
   const handle = adminHandler(dure, options)
   return (application, _, done) => {
     const routes = application as RoutingApplication
-    // This applies only inside the plugin. The API parses bodies itself, so `request.body` is the unread stream.
+    // Turn off Fastify's body parsing, for this plugin's routes only. The admin API parses bodies itself, so it gets
+    // the unread stream as `request.body`.
     routes.removeAllContentTypeParsers()
     routes.addContentTypeParser('*', (_request, payload, parsed) => parsed(null, payload))
     const serve = async (request: FastifyRequest, reply: Reply): Promise<unknown> => {

@@ -56,7 +56,8 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
       run: () => next(),
       status: () => c.res.status,
       response: () => bufferResponse(c),
-      // Reading `c.res` here would change how Hono merges these headers with those of the handler.
+      // Get the headers that earlier middleware has set from a temporary response. Reading `c.res` instead would change
+      // how Hono merges them with the handler's headers.
       earlierHeaders: () => [...c.newResponse(null).headers],
     })
     if (replacement === undefined) return undefined
@@ -94,7 +95,7 @@ function setResponse(
   head: { readonly status: number; readonly statusText?: string; readonly headers: HeaderList },
 ): Response {
   const content = body instanceof Uint8Array ? (body.length === 0 ? null : new Uint8Array(body)) : body
-  // Without this, Hono would overwrite the headers with those of the previous response.
+  // Clear `c.res` first. Otherwise Hono would overwrite the new response's headers with those of the previous one.
   c.res = undefined
   c.res = new Response(content, {
     status: head.status,
@@ -139,7 +140,7 @@ export function sessions(dure: Dure): MiddlewareHandler {
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
   const respond = participantEndpoint(dure, holder)
   return async (c) => {
-    // A request without a JSON body is valid: the holder receives null.
+    // A request without a JSON body is valid: the `try`, `confirm` and `cancel` handlers then receive null.
     const body = (await c.req.json().catch(() => null)) as Body
     const { status, text } = await respond((name) => c.req.header(name), body)
     return new Response(text, { status })
@@ -193,12 +194,13 @@ export function adminApp(dure: Dure, options: AdminOptions<Context>): Middleware
       headers: raw.headers.has('host') ? raw.headers : [['host', host], ...raw.headers],
       signal: raw.signal,
       async *body() {
-        // Hono caches a body that a middleware has read.
+        // If a middleware has already consumed the body's stream, read the body from Hono's cache.
         if (raw.bodyUsed) yield new Uint8Array(await c.req.arrayBuffer())
         else if (raw.body !== null) yield* raw.body
       },
     })
-    // This keeps the headers that earlier middleware has set, such as a renewed session cookie.
+    // Build the response through the context, which keeps the headers that earlier middleware has set, such as a
+    // renewed session cookie.
     return c.newResponse(response.body, response)
   }
 }

@@ -18,7 +18,10 @@ interface Parsed {
   readonly files?: unknown
 }
 
-/** Node.js has no public way to see that all data has arrived before it is consumed, or to reset `readableDidRead`. */
+/**
+ * The private state of a Node.js stream that this module needs. There is no public way to see that all data has arrived
+ * before it is consumed, or to reset `readableDidRead`.
+ */
 interface ReadableInternals {
   readonly _readableState: { readonly ended: boolean; dataEmitted: boolean }
 }
@@ -31,7 +34,10 @@ export function bodyLimitOf({ bodyBytesMax = BODY_BYTES_MAX }: { readonly bodyBy
   )
 }
 
-/** Fingerprints the raw body if no parser has read it yet, and else what the parser has made of it. */
+/**
+ * Computes the fingerprint of a request's body, by which a retry is distinguished from a different request. It uses the
+ * raw bytes if no body parser has read them yet, and the parsed body otherwise.
+ */
 export async function nodeRequestBody(
   raw: IncomingMessage,
   parsed: Parsed,
@@ -42,7 +48,8 @@ export async function nodeRequestBody(
     return { print, digest: await consumedDigest(raw, parsed) }
   const bytes = await peek(raw, bytesMax)
   if (bytes === undefined) return 'too-large'
-  // Serverless adapters provide a parsed body and an empty stream.
+  // If the stream is empty, fingerprint the parsed body instead: serverless adapters provide the body only in that
+  // form.
   const digest =
     bytes.length === 0 ? parsedDigest(parsed.body) : rawDigest(bytes, raw.headers['content-type'])
   return { print, digest }
@@ -53,7 +60,7 @@ async function consumedDigest(raw: IncomingMessage, parsed: Parsed): Promise<str
   const type = raw.headers['content-type'] ?? ''
   if (rawBody instanceof Uint8Array) return rawDigest(rawBody, type)
   if (body instanceof Uint8Array || typeof body === 'string') return rawDigest(Buffer.from(body), type)
-  // On Fastify, `file` and `files` are methods.
+  // Collect the uploaded files. Only objects count, because on Fastify `file` and `files` are methods.
   const uploads = [parsed.file, parsed.files].filter((each) => typeof each === 'object' && each !== null)
   if (uploads.length > 0) return parsedDigest([body, await withFileContents(uploads)])
   const wasEmpty = raw.readableEnded && !raw.readableDidRead
@@ -69,7 +76,8 @@ async function withFileContents(uploads: unknown): Promise<unknown> {
   const file = uploads as Readonly<Record<string, unknown>>
   if (typeof file.size !== 'number')
     return Promise.all(Object.entries(file).map(async ([name, each]) => [name, await withFileContents(each)]))
-  // The names are those of multer, express-fileupload and formidable.
+  // Find the upload's temporary file. multer, express-fileupload and formidable each use a different property for its
+  // path.
   const path = file.path || file.tempFilePath || file.filepath
   const content =
     typeof path === 'string' ? await contentAt(path) : (file.buffer ?? file.data ?? NOT_IN_MEMORY)
@@ -82,10 +90,16 @@ async function withFileContents(uploads: unknown): Promise<unknown> {
   ]
 }
 
-/** Stands for a file that went to other storage. `parsedDigest` treats a Blob as not comparable. */
+/**
+ * Stands in for the content of an uploaded file that cannot be read, because it went to other storage. `parsedDigest`
+ * gives no fingerprint for a Blob, so the request's body is not compared with that of a retry.
+ */
 const NOT_IN_MEMORY = new Blob([])
 
-/** Some storage engines put a URL into `path`. That is not an error: the request is logged as not comparable. */
+/**
+ * Returns the checksum of an uploaded file, or `NOT_IN_MEMORY` if it cannot be read, as when an upload library puts a
+ * URL into `path`. That is not an error: Dure only logs that the request's body cannot be compared with a retry's.
+ */
 const contentAt = (path: string): Promise<number | Blob> => fileChecksum(path).catch(() => NOT_IN_MEMORY)
 
 /** Reads the whole body and puts it back, so that later readers find the stream untouched. Undefined if it is too large. */
@@ -109,7 +123,8 @@ function peek(request: IncomingMessage, bytesMax: number): Promise<Buffer | unde
       }
       if (sizeBytes > bytesMax) {
         stop()
-        // The rest is discarded, so that the caller can finish sending and read the refusal.
+        // The body is too large. Discard the rest of it, so that the client can finish sending and read the error
+        // response.
         request.on('data', () => {}).resume()
         resolve(undefined)
         return true

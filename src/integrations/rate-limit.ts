@@ -12,19 +12,19 @@ import { fingerprintOf } from '../runtime/node/fingerprint.ts'
 
 export interface RateLimitOptions<Request> {
   /**
-   * Returns whose allowance a request uses, such as its user or address. All requests without a key share one allowance,
-   * so omitting a header does not avoid the limit.
+   * Returns the key by which a request is rate-limited, such as its user or IP address. All requests without a key
+   * share one limit, so omitting a header does not avoid it.
    */
   readonly key: (request: Request) => string | null | undefined | Promise<string | null | undefined>
-  /** Returns the units that a request takes (default 1). A request that costs 0 is not limited. */
+  /** Returns how many units of the rate limit a request uses (default 1). A request that costs 0 is not limited. */
   readonly cost?: ((request: Request) => number | Promise<number>) | undefined
   /** Lets requests through while the store cannot be reached. By default they get 503. */
   readonly failOpen?: boolean | undefined
-  /** How long a request waits for the store (default 5,000). */
+  /** How long the rate limit check waits for the store, in milliseconds (default 5,000). */
   readonly timeoutMs?: number | undefined
 }
 
-/** The response that replaces the handler's. */
+/** The error response that is sent instead of running the handler. */
 interface Refusal {
   readonly status: 429 | 500 | 503
   readonly headers: Readonly<Record<string, string>>
@@ -40,8 +40,9 @@ const optionNames: Names<RateLimitOptions<unknown>> = {
 const NO_KEY = '(no key)'
 
 /**
- * The part of the `rateLimit` middleware that all frameworks share. The function resolves to undefined for a request that may proceed.
- * With `onNoKey`, a request without a key proceeds unchecked, and `onNoKey` has to schedule its check.
+ * The part of the `rateLimit` middleware that all frameworks share. The returned function resolves to an error
+ * response, or to undefined if the request may proceed. If it is given `onNoKey`, it calls that for a request without a
+ * rate limit key and lets the request proceed; `onNoKey` must then arrange a later check.
  */
 export function rateLimitCheck<Request>(
   limiter: Limiter,
@@ -76,7 +77,8 @@ export function rateLimitCheck<Request>(
       task.succeeded()
       return isAllowed ? undefined : refusal(429, 'Too Many Requests', retryAfterMs)
     } catch (error) {
-      // A bad key or cost is a bug of the application, for the framework's error handler.
+      // Rethrow an invalid key or cost to the framework's error handler, because it is a bug in the application and not
+      // an outage.
       if (hasCode(error, 'invalid')) throw error
       task.failed(error)
       if (!isTransient(error) && !hasCode(error, 'closed')) return refusal(500, 'Internal Server Error')
@@ -85,7 +87,10 @@ export function rateLimitCheck<Request>(
   }
 }
 
-/** The key usually comes from the client, so no string may cause an error. */
+/**
+ * Converts a rate limit key to one that the store accepts: long keys are hashed and malformed Unicode is repaired. The
+ * key usually comes from the client, so no string may cause an error.
+ */
 function storedKeyOf(key: string | null | undefined): string {
   if (typeof key !== 'string') return key ?? NO_KEY
   return key.length > KEY_CHARACTERS_MAX ? fingerprintOf(key) : key.toWellFormed() || NO_KEY

@@ -17,7 +17,9 @@ export async function readAhead(
   return { bytes: Buffer.concat(chunks), rest: iterator }
 }
 
-/** The whole body of which `readAhead` has read the start. */
+/**
+ * Returns a stream of the whole response body: the `bytes` that `readAhead` has read, followed by the unread `rest`.
+ */
 export const resumedStream = (bytes: Uint8Array, rest: Chunks): ReadableStream<Uint8Array> =>
   new ReadableStream({
     start: (controller) => controller.enqueue(bytes),

@@ -37,7 +37,7 @@ import type { Session } from './session.ts'
 import { type Write, writeConditionally, writeLastWins } from './writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
-/** The first byte of the rows of queues, sagas and other blocks. */
+/** The first byte of the keys that queues, sagas and Dure's other building blocks use for their own rows. */
 const BLOCK_ROW = '+'.charCodeAt(0)
 const isOwnLease = (): boolean => false
 
@@ -80,7 +80,7 @@ export class CassandraStore implements KeyValueStore {
     const level = this.#levels?.write
     if (level === undefined || options.ifVersion !== undefined)
       return { version: (await this.#writeOne(write, options)).version }
-    // A put does not say whether the key existed, so it needs no read.
+    // A put does not report whether the key existed, so in last-write-wins mode it can write without reading first.
     return {
       version: await this.#calls.run(options, (call) => writeLastWins(this.#session, call, write, level)),
     }
@@ -184,7 +184,8 @@ export class CassandraStore implements KeyValueStore {
 }
 
 function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly key?: Uint8Array }): void {
-  // Refuse the rows of blocks. A job is one row, so it could be enqueued, but no worker could ever claim it.
+  // Reject the internal rows of building blocks such as queues. A job is a single row, so enqueueing it would succeed,
+  // but no worker could ever claim it on Cassandra.
   if (key?.[0] === BLOCK_ROW) refuse('blocks other than keyspaces')
   if (idempotencyKey !== undefined) refuse('idempotency keys')
   if (ttlMs !== undefined) refuse('times to live')

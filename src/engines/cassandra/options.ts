@@ -39,7 +39,10 @@ export interface Settings extends CassandraOptions {
   readonly buckets: number
   /** The table name, as written in a statement. */
   readonly table: string
-  /** Undefined if every write is a lightweight transaction. */
+  /**
+   * The consistency levels of writes and reads in last-write-wins mode. Undefined in the default mode, in which every
+   * write is a lightweight transaction.
+   */
   readonly levels: { readonly write: ConsistencyLevel; readonly read: ConsistencyLevel } | undefined
 }
 

@@ -14,7 +14,10 @@ interface Head {
 
 const PAGE_SIZE = 1_000
 const BUCKET_CONCURRENCY = 32
-/** A bucket's page size doubles until it reaches this size. One page of every bucket is held in memory. */
+/**
+ * A range read fetches each bucket (Cassandra partition) in pages, and doubles the page size until a page has this many
+ * bytes. It holds one page of every bucket in memory.
+ */
 const PAGE_BYTES = 32 << 10
 
 /** Merges the rows of all buckets in key order. The result is not a snapshot. */

@@ -8,7 +8,10 @@ import type { Session } from './session.ts'
 
 export const WHERE_KEY = 'where bucket = ? and key = ?'
 
-/** The values for `WHERE_KEY`. */
+/**
+ * Returns the primary key of the row that stores `key`: its bucket and the key. These are the parameters of
+ * `WHERE_KEY`.
+ */
 export const primaryKeyOf = ({ settings }: Session, key: Uint8Array): [number, Buffer] => [
   checksum(key) % settings.buckets,
   Buffer.from(key),
@@ -24,7 +27,9 @@ export async function readRow(
   return (await session.execute(call, { text, values: primaryKeyOf(session, key), level }))[0]
 }
 
-/** A deleted key may have a row without a value, which keeps its version. */
+/**
+ * Returns the row's version, or 0 if there is no row. A deleted key may still have a row, with a version but no value.
+ */
 export const versionOf = (row: types.Row | undefined): number => row?.version?.toNumber() ?? 0
 
 export function storedOf(row: types.Row | undefined): Stored {

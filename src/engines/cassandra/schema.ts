@@ -8,7 +8,7 @@ import type { Settings } from './options.ts'
  */
 export async function prepareSchema(client: Client, settings: Settings): Promise<void> {
   const { keyspace, table, dataCenter, copies, buckets, levels } = settings
-  /** Check first, so that a user needs no CREATE permission if the object exists. */
+  /** Look the keyspace or table up before creating it, so that a user needs no CREATE permission if it exists. */
   const findOrMake = async (select: string, create: string) => {
     const find = async () => (await client.execute(select, [keyspace])).first()
     const found = (await find()) ?? (await client.execute(create).then(find))
@@ -30,8 +30,9 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
     )
   }
 
-  // Plain writes must not be mixed with lightweight transactions, and a different bucket count would hide
-  // existing keys.
+  // The table's comment records its bucket count and write mode, so that a client with other options can be rejected.
+  // Plain writes must not be mixed with lightweight transactions, and a different bucket count would hide existing
+  // keys.
   const layout = `dure 1: ${buckets} buckets, ${levels === undefined ? 'strong' : 'newest write stays'}`
   const { comment } = await findOrMake(
     "select comment from system_schema.tables where keyspace_name = ? and table_name = 'items'",

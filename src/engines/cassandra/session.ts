@@ -11,7 +11,10 @@ export interface Statement {
   readonly text: string
   readonly values: unknown[]
   readonly level: ConsistencyLevel
-  /** Omitted for a read. Every write is idempotent, so it is safe to resend. */
+  /**
+   * Whether the statement is a plain write or a lightweight transaction; omitted for a read. Every write is idempotent,
+   * so it is safe to resend.
+   */
   readonly writes?: 'plainly' | 'conditionally'
 }
 
@@ -36,7 +39,7 @@ export class Session {
       protocolOptions: { port: portOf(endpoints[0]!) },
       localDataCenter: dataCenter,
       policies: {
-        // A retry inside the driver would hide that a write may have happened.
+        // Turn off the driver's own retries, because they would hide from us that a failed attempt may have written.
         retry: new driver.policies.retry.FallthroughRetryPolicy(),
         reconnection: new driver.policies.reconnection.ConstantReconnectionPolicy(RECONNECT_MS),
       },
@@ -60,7 +63,7 @@ export class Session {
   }
 
   async close(): Promise<void> {
-    // The driver ignores a shutdown while it connects.
+    // The driver ignores `shutdown()` while it is connecting, so call it again when the connection attempt has ended.
     if (!this.#isReady) void this.#connecting?.finally(() => this.#client.shutdown()).catch(() => undefined)
     await this.#client.shutdown()
   }
@@ -88,8 +91,8 @@ export class Session {
     if (ended === undefined) return undefined
     if ('value' in ended) return ended.value.rows ?? []
     const { code } = ended.error as { readonly code?: unknown }
-    // A lightweight transaction has several rounds, and may report too few nodes after an earlier round took
-    // effect.
+    // Only these errors prove that nothing was written. "Unavailable" proves it only for a plain write: a lightweight
+    // transaction has several rounds, and may report too few replicas after an earlier round took effect.
     const wasNotBegun =
       code === codes.unauthorized || (writes === 'plainly' && code === codes.unavailableException)
     if (wasNotBegun) call.isOutcomeUnknown = wasUnknown
@@ -97,7 +100,10 @@ export class Session {
     return undefined
   }
 
-  /** Throws if a retry would fail in the same way. */
+  /**
+   * Records an attempt's error as the call's latest problem, or throws if the error is permanent, such as a wrong
+   * password.
+   */
   #recordFailure(call: Call, error: unknown): void {
     if (error instanceof DureError) throw error
     const { errors, types } = this.#driver
@@ -116,8 +122,8 @@ export class Session {
 }
 
 /**
- * Backs off with jitter, for longer after more and slower attempts. Competing Paxos proposers preempt each
- * other until some of them wait.
+ * Waits before a retry, using exponential backoff with jitter that starts from the duration of the last attempt.
+ * Lightweight transactions on the same key (Paxos proposers) keep preempting each other until some of them wait.
  */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
   const firstMs = Math.max(PAUSE_MS, tookMs)

@@ -8,12 +8,15 @@ import { backOff, type Session } from './session.ts'
 
 export interface Write {
   readonly key: Uint8Array
-  /** Null deletes the key. */
+  /** The value to write, or null to delete the key. */
   readonly value: Buffer | null
 }
 
 const WRITER_BYTES = 8
-/** A row records the ids of the calls that wrote its latest versions, up to this many. */
+/**
+ * The number of writer ids that a row keeps, one for each of its latest versions. A call that lost a response looks for
+ * its own id among them to learn whether its write was applied.
+ */
 const WRITERS_MAX = 64
 
 /**
@@ -28,7 +31,10 @@ export async function writeConditionally(
 ): Promise<CommitResult> {
   const text = `update ${session.settings.table} set value = ?, version = ?, writers = ? ${WHERE_KEY} if version = ?`
   const writer = randomBytes(WRITER_BYTES)
-  /** A quorum read returns a decided state without a Paxos round, but possibly not the latest one. */
+  /**
+   * Reads the row with a cheap QUORUM read, which needs no Paxos round but may miss the latest write. Falls back to a
+   * SERIAL read if a stale result could change the outcome.
+   */
   const read = async (atLeast: number) => {
     const decided = await readRow(session, call, key, 'quorum')
     const { exists, version } = storedOf(decided)
@@ -50,8 +56,8 @@ export async function writeConditionally(
     const [response] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
     if (response!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
-    // The version was written either by a competing call, or by an attempt of this call whose response was
-    // lost.
+    // The update was not applied, because the row's version has changed. Either a competing call wrote it, or an
+    // earlier attempt of this call whose response was lost. Read the row again to find out which.
     if (expected.length === 0) await backOff(call, attempt)
     row = await read(version)
     const since = versionOf(row) - version
@@ -69,10 +75,15 @@ export async function writeConditionally(
   }
 }
 
-/** Shared by all stores of a process, so that its writes keep their order within a millisecond. */
+/**
+ * The last write timestamp issued, in microseconds. All stores of the process share it, so that writes made within one
+ * millisecond keep their order.
+ */
 let lastMicros = 0
 
-/** Writes without reading first. The timestamp is the version, and retries reuse it. */
+/**
+ * Performs a last-write-wins write, without reading first. The write's timestamp is its version, and retries reuse it.
+ */
 export async function writeLastWins(
   session: Session,
   call: Call,

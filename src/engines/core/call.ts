@@ -4,8 +4,8 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 const TIMEOUT_MS = 5_000
 
 /**
- * One call of the port, across all its requests and retries. If an attempt may have taken effect, a later
- * refusal cannot make the outcome `failed`.
+ * Tracks one call of a store method across all its requests and retries: its deadline, interruption and outcome. Once
+ * an attempt may have taken effect, the call's outcome stays `unknown` even if the server rejects a later attempt.
  */
 export class Call {
   readonly timeoutMs: number
@@ -116,7 +116,9 @@ export class Calls {
   readonly #problem: string | undefined
   #isClosed = false
 
-  /** `problem`: the reason that a call reports if it times out without any other error. */
+  /**
+   * `problem` is the explanation that a call's timeout error gives if no attempt has failed with a more specific one.
+   */
   constructor(problem?: string) {
     this.#problem = problem
   }

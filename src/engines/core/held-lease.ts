@@ -22,7 +22,7 @@ export class HeldLease implements Lease {
     readonly engineId: number
     readonly token: FencingToken
     readonly ttlMs: number
-    /** Calls `lose` if the lease has expired. */
+    /** Checks the clock, and marks the lease as lost if it has expired. */
     readonly check: () => void
     readonly revoke: (options: CallOptions | undefined) => Promise<void>
   }) {
@@ -35,7 +35,10 @@ export class HeldLease implements Lease {
     this.#revoke = parts.revoke
   }
 
-  /** Checks the clock on every access, so it is accurate even after a process pause has delayed the timers. */
+  /**
+   * The signal that aborts when the lease is lost. Every access checks for expiry, so the signal is accurate even after
+   * a process pause has delayed the timers.
+   */
   get signal(): AbortSignal {
     if (!this.#controller.signal.aborted) this.#check()
     return this.#controller.signal
@@ -48,10 +51,10 @@ export class HeldLease implements Lease {
   }
 
   release(options?: CallOptions): Promise<void> {
-    // Signal the holder before its keys are removed.
+    // Abort the holder's signal first, so that it stops relying on the lease before the lease's keys are removed.
     this.lose('it was released')
     this.#release ??= this.#revoke(options).catch((error: unknown) => {
-      // The lease may still exist, so let the next call retry.
+      // Revoking failed and the lease may still exist, so let the next call of `release` try again.
       this.#release = undefined
       throw error
     })

@@ -35,8 +35,8 @@ interface LeasedPair extends KeyValue {
 }
 
 /**
- * Reads a store at one revision. etcd implements both TTLs and the leases of processes as leases. Only the latter have a
- * key under `\0dure/lease/`.
+ * Reads all records of a store from one etcd revision, in order to copy them. The engine uses etcd leases both for the
+ * TTLs of values and for leases that processes hold. Only the latter have a key under `\0dure/lease/`.
  */
 export class EtcdSource implements RecordSource {
   readonly #keys: Keys
@@ -60,7 +60,7 @@ export class EtcdSource implements RecordSource {
     const { revision } = decodeRange(
       await this.#request('KV/Range', encodeRange({ key: keys.history })),
     ).header
-    /** The time left on each lease. It is 0 for those whose rows are dropped. */
+    /** The time left on each etcd lease, by id. It is 0 for a lease whose keys are to be left out of the copy. */
     const ttlsMs = new Map<bigint, number>()
     for await (const pairs of this.#pages(under(keys.lease('')), revision))
       for (const { lease } of pairs) ttlsMs.set(lease, 0)
@@ -81,8 +81,9 @@ export class EtcdSource implements RecordSource {
   }
 
   /**
-   * Writes the pending change marks before the data is copied. Other engines mark a write that bypasses the secondary
-   * indexes immediately, so they would never look for an unmarked one.
+   * Before the data is copied, writes a change mark (a request to reindex) for each row that was written without
+   * updating its secondary indexes. On etcd these marks are written lazily. Other engines write them with the row, so
+   * after the copy they would never reindex an unmarked row.
    */
   async #syncChangeMarks(): Promise<void> {
     const options = { timeoutMs: this.#timeoutMs }
@@ -138,7 +139,7 @@ export class EtcdSource implements RecordSource {
     for (let [key, limit] = [from, 16]; ; ) {
       const response = await this.#request('KV/Range', encodeRange({ key, rangeEnd: end, limit, revision }))
       const pairs: LeasedPair[] = []
-      // `RangeResponse { kvs = 2 }`, `KeyValue { lease = 6 }`.
+      // Decode only these protobuf fields: `RangeResponse { kvs = 2 }` and `KeyValue { lease = 6 }`.
       for (const reader = new FieldReader(response); reader.next(); )
         if (reader.field === 2)
           pairs.push({ ...decodeKeyValue(reader.bytes), lease: longIn(reader.bytes, 6) })
@@ -152,7 +153,10 @@ export class EtcdSource implements RecordSource {
     }
   }
 
-  /** `LeaseTimeToLiveRequest { ID = 1 }`. The response has `TTL = 3`: whole seconds, rounded down, or -1 once it has ended. */
+  /**
+   * Asks etcd for the time left on a lease, with the protobuf message `LeaseTimeToLiveRequest { ID = 1 }`. Field 3 of
+   * the response is the TTL in whole seconds, rounded down, or -1 once the lease has ended.
+   */
   async #timeToLiveMs(lease: bigint): Promise<number> {
     const request = new MessageWriter(0).long(1, lease).finish()
     return (Number(longIn(await this.#request('Lease/LeaseTimeToLive', request), 3)) + 1) * 1_000

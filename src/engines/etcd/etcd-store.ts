@@ -60,7 +60,10 @@ import { Slots } from './write/slots.ts'
 import { Writes } from './write/writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
-/** The timeout for releasing leases and slots on close. They expire if that fails. */
+/**
+ * How long `close` waits for etcd to remove the store's leases and write-deduplication keys. If that fails, they
+ * expire.
+ */
 const CLEAN_UP_TIMEOUT_MS = 1_000
 
 const systemRuntime: ClaimRuntime = {
@@ -169,7 +172,10 @@ export class EtcdStore implements KeyValueStore {
     return this.#calls.run(options, (call) => this.#writes.commit(call, transaction, true))
   }
 
-  /** etcd cannot choose rows inside a transaction, so claims are optimistic. */
+  /**
+   * Claims rows optimistically: reads candidates, then commits only if they are unchanged. An etcd transaction cannot
+   * select the rows itself.
+   */
   claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
     return claimOptimistically(this, request, options, systemRuntime)
   }
@@ -250,7 +256,7 @@ export class EtcdStore implements KeyValueStore {
   }
 }
 
-/** Converts the response to a single-key request. */
+/** Converts the result of reading one key, which is zero or one key-value pairs, to a `Stored`. */
 function storedOf([pair]: readonly KeyValue[]): Stored {
   if (pair === undefined) return { exists: false, value: undefined, version: absent }
   return { exists: true, value: new Uint8Array(pair.value), version: versionFromNumber(pair.modRevision) }

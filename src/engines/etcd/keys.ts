@@ -9,12 +9,11 @@ export interface EtcdRange {
 }
 
 /**
- * The key layout in etcd. A user key is stored unchanged after the prefix, so that etcd's own tools can read
- * it. The engine's internal keys are also under the prefix, so that a role with access to the prefix can use
- * them:
+ * The key layout in etcd. A user key is stored unchanged after the prefix, so that etcd's own tools can read it. The
+ * engine's internal keys are also under the prefix, so that a role with access to the prefix can use them:
  *
  * - `\0dure/history`: identifies the history of the data, written once;
- * - `\0dure/slot/<session>/<n>`: the number of the last write through this slot;
+ * - `\0dure/slot/<session>/<n>`: the number of the last write that used this deduplication slot;
  * - `\0dure/once/<idempotency key>`: the outcome of that request;
  * - `\0dure/lease/<id>`: its create revision is the lease's fencing token;
  * - `\0dure/sequence/<key>`: the last number appended to the key.
@@ -73,16 +72,21 @@ export class Keys {
     return true
   }
 
-  /** Converts a user range to an etcd range, which may include reserved keys. Undefined if it is empty. */
+  /**
+   * Converts a user's key range to an etcd range, which may include the engine's internal keys. Undefined if it is
+   * empty.
+   */
   toEtcdRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
     if (to === undefined) return { from: this.#lower(from), end: this.#end }
     const range = { from: this.#lower(from), end: this.#prefixed(to) }
-    // etcd reads an end of a single zero byte as "no upper bound". For a user, no key precedes that bound, so
-    // the range is empty.
+    // Return undefined for an empty range. That includes an upper bound of a single zero byte, which no key precedes
+    // but which etcd would read as "no upper bound".
     return isToTheEnd(range.end) || isEmpty(range) ? undefined : range
   }
 
-  /** The parts of the range before and after the reserved keys. */
+  /**
+   * Splits a range into the parts before and after the engine's internal keys (`\0dure/…`), which users must not see.
+   */
   withoutReserved(range: EtcdRange): EtcdRange[] {
     const before = { from: range.from, end: smaller(range.end, this.#reserved) }
     const after = { from: larger(range.from, this.#reservedEnd), end: range.end }
@@ -97,7 +101,10 @@ export class Keys {
     return this.#prefix.length === 0 ? key : concatBytes([this.#prefix, key])
   }
 
-  /** etcd has no empty key, and rejects an empty bound. */
+  /**
+   * Converts the lower bound of a user's range to an etcd key. The result is never empty, because etcd rejects an empty
+   * bound.
+   */
   #lower(from: Uint8Array): Uint8Array {
     const start = this.#prefixed(from)
     return start.length === 0 ? Uint8Array.of(0) : start

@@ -5,13 +5,16 @@ const HISTORY = Buffer.from(new Keys('').history)
 const RESERVED = HISTORY.subarray(0, HISTORY.indexOf('/') + 1)
 
 /**
- * Finds a store whose `keyPrefix` is longer than the one being read. Its history key sorts before its data. That key
- * alone proves nothing, because a client writes it when it connects, even with a mistyped prefix.
+ * Detects the keys of another Dure store whose `keyPrefix` extends the prefix of the store being read. Such a store is
+ * recognized by its `\0dure/history` key, which sorts before its data. That key alone does not count, because any
+ * client writes it when it connects, even one with a mistyped prefix.
  */
 export class NestedStores {
   #prefix: Buffer | undefined
 
-  /** Takes the etcd keys in order. Returns the nested store's prefix if this key is part of its data. */
+  /**
+   * Call this with each etcd key, in ascending order. Returns the nested store's prefix if the key is part of its data.
+   */
   prefixOf(etcdKey: Uint8Array): string | undefined {
     const key = Buffer.from(etcdKey.buffer, etcdKey.byteOffset, etcdKey.length)
     if (HISTORY.equals(key.subarray(-HISTORY.length)))

@@ -7,11 +7,16 @@ import { RequestRejected, type Rpc } from './rpc.ts'
 import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
 
 const PAGE_ROWS = 1_000
-/** The first page is small, because the value sizes are unknown. Later pages aim for `PAGE_BYTES`. */
+/**
+ * The row limit of a range read's first page. It is small because the value sizes are not known yet. Later pages are
+ * sized to hold about `PAGE_BYTES`.
+ */
 const FIRST_PAGE_ROWS = 128
 const PAGE_BYTES = 4 << 20
 
-/** Yields the rows as of the first page's revision. */
+/**
+ * Reads a key range in pages. All pages are read at the etcd revision of the first one, so the rows form one snapshot.
+ */
 export async function* readRange(
   rpc: Rpc,
   calls: Calls,
@@ -27,7 +32,7 @@ export async function* readRange(
   const pageRows = options?.pageSize ?? PAGE_ROWS
   let rows = Math.min(pageRows, FIRST_PAGE_ROWS)
   let revision = 0
-  // An empty range must still fail if the signal is aborted or the store is closed.
+  // An empty range sends no request, so run an empty call that throws if the signal is aborted or the store is closed.
   if (parts.length === 0) await calls.run(options, async () => {})
   for (const part of parts) {
     let rest: EtcdRange | undefined = part
@@ -37,7 +42,8 @@ export async function* readRange(
       let bytes = 0
       for (const { key, value, modRevision } of page.pairs) {
         bytes += key.length + value.length
-        // The signal may have aborted, or the store closed, between two rows.
+        // If the signal aborted or the store closed since the last row, run an empty call, which throws the matching
+        // error.
         if (options?.signal?.aborted === true || calls.isClosed) await calls.run(options, async () => {})
         yield {
           key: keys.toUserKey(key),
@@ -71,7 +77,8 @@ function readPage(
 ): Promise<Page> {
   return calls.run(options, async (call) => {
     for (let isRetry = false; ; isRetry = true) {
-      // A lagging member may not have the first page's revision yet.
+      // Use a stale (serializable) read only for the first attempt, because a lagging member may not have reached the
+      // revision at which the range's first page was read.
       const serializable = allowsStaleRead(options) && !isRetry
       const reverse = options?.reverse === true
       const keysOnly = options?.valueBytesMax === 0

@@ -7,14 +7,18 @@ import { type CallResult, classifyResult } from './connection/grpc-status.ts'
 import { RequestFailed } from './connection/identity.ts'
 import { toDureError } from './connection/to-dure-error.ts'
 
-/** Timeout of the first attempt, after which another member is tried. It doubles with each attempt. */
+/**
+ * The longest timeout of a request's first attempt, after which another member is tried. It doubles with each attempt.
+ */
 const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
-/** If this many logins do not help, the cause is not an expired token. */
+/**
+ * The maximum number of logins for one request. If etcd still rejects it after that, the cause is not an expired token.
+ */
 const LOG_INS_MAX = 3
 
 export interface RequestOptions {
-  /** Whether the request performs the call's write, which makes the outcome unknown while it is in flight. */
+  /** Whether the request writes the caller's data. If so, the call's outcome is `unknown` until a response arrives. */
   readonly effect?: boolean
   /** Whether the request is unsafe to retry. The call then ends as soon as its outcome is unknown. */
   readonly once?: boolean
@@ -77,7 +81,8 @@ export class Rpc {
         continue
       }
       if (verdict === 'unknown' && options.once === true && isEffect) throw new RequestRejected(ended, call)
-      // After "too many requests", stay on this member: it is the leader that cannot keep up.
+      // Switch to another member, except after "too many requests": that means the leader is overloaded, so switching
+      // would not help.
       if (!/too many requests/.test(ended.message)) this.connections.failOver(connection)
       await this.#pause(call, attempt, ended)
     }
@@ -101,7 +106,9 @@ export class Rpc {
     }
   }
 
-  /** Returns the result of a failed login, for example from an overloaded member, or undefined on success. */
+  /**
+   * Logs in again. Returns undefined on success, or the gRPC result if the login failed, as on an overloaded member.
+   */
   async #logIn(
     call: Call,
     connection: Connection,

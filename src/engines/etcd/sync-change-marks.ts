@@ -14,13 +14,13 @@ import {
 } from './wire/key-value-messages.ts'
 
 /**
- * The number of keys per page. Pages are large because etcd reads the rest of the range for each filtered page. They
- * hold no values.
+ * The number of keys per page when scanning for modified rows. Pages are large because etcd reads the whole rest of the
+ * range for each page that is filtered by revision, and because they hold no values.
  */
 const PAGE_KEYS = 4_000
 /**
- * The number of keys per commit. It leaves room for the write's deduplication slot within etcd's limit of 128
- * operations.
+ * The maximum number of change marks written per commit. etcd allows 128 operations per transaction, and the engine
+ * needs one of them to deduplicate the write.
  */
 const BATCH_KEYS = 100
 const noValue = new Uint8Array(0)
@@ -33,9 +33,10 @@ interface Dependencies {
 }
 
 /**
- * Marks the rows of a tracked keyspace that were put since the revision in its `synced` row by commits that did not
- * maintain the indexes. Such a row is newer than its `row\0KEY`. The marks are written before `synced` advances, so a
- * crash or a concurrent call can only mark a row twice.
+ * Finds the rows of an indexed keyspace that were put without updating its secondary indexes, and writes a change mark
+ * for each so that it gets reindexed. Such a row is newer than its index record `row\0KEY`. Only rows put after the
+ * revision stored in the keyspace's `synced` row are examined. The marks are written before `synced` advances, so a
+ * crash or a concurrent call can at worst mark a row twice.
  */
 export async function syncChangeMarks(
   dependencies: Dependencies,
@@ -47,14 +48,15 @@ export async function syncChangeMarks(
   const { revision, pairs } = await read(dependencies, [index.definitions, index.synced], options)
   const [definitions, synced] = pairs
   if (definitions === undefined) return
-  // Rows older than the index definitions need no marks, because the first index build covers them.
+  // Skip rows that are older than the index definitions: the initial index build covers them, so they need no change
+  // marks.
   const since = Math.max(definitions.createRevision, (synced && Number(text(synced.value))) || 0)
   const isSyncedTheOnlyWrite = revision === since + 1 && revision === synced?.modRevision
   if (revision === since || isSyncedTheOnlyWrite) return
 
   const { from, end } = keys.toEtcdRange(index.keyspacePrefix, prefixEnd(index.keyspacePrefix))!
   let hasChanges = false
-  // Later pages may be newer than `revision`. Those rows are examined again by the next call.
+  // Later pages may include rows written after `revision`. That is harmless, because the next sync examines them again.
   for (let key: Uint8Array | undefined = from; key !== undefined; ) {
     const request = { key, rangeEnd: end, limit: PAGE_KEYS, keysOnly: true, minModRevision: since + 1 }
     const page = await calls.run(options, async (call) => {
@@ -69,7 +71,8 @@ export async function syncChangeMarks(
     key = last && concatBytes([last.key, Uint8Array.of(0)])
   }
   if (!hasChanges) return
-  // If the comparison fails, another client has advanced the position.
+  // Store the revision up to which rows have been examined. If the comparison fails, another client has already
+  // advanced it.
   await store.commit(
     {
       comparisons: [{ key: index.synced, version: versionFromNumber(synced?.modRevision ?? 0) }],
@@ -93,8 +96,8 @@ async function markForeign(
   const marks = rows
     .filter((_, i) => (pairs[i]?.modRevision ?? 0) < changed[i]!.modRevision)
     .map((row) => index.mark(row))
-  // Remove duplicates. All keys that are too long for their own mark share the same array, the mark that stands for
-  // every row.
+  // Remove duplicate marks. Every key that is too long for a mark of its own maps to the same `Uint8Array`, the mark
+  // that means "reindex all rows".
   const operations = [...new Set(marks)].map((key) => ({ kind: 'put' as const, key, value: noValue }))
   if (operations.length > 0) await dependencies.store.commit({ operations }, options)
 }

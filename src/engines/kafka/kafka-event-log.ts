@@ -23,20 +23,24 @@ import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
 export type KafkaPackage = typeof import('@platformatic/kafka')
 
 const PARTITIONS = 12
-/** How long a broker waits for events when there are none. */
+/** How long a broker may hold a fetch request open while there are no new events (long polling). */
 const WAIT_MS = 500
 /** How long the producer caches partition metadata. */
 const METADATA_MS = 5_000
 /**
- * Retries of a send, one second apart. They outlast the election after a broker's crash (9 seconds by default). The
- * client would otherwise retry forever, and one unavailable or deleted topic would stop the outbox for all others.
+ * The maximum number of retries of a send, one second apart. That is enough to outlast the leader election after a
+ * broker's crash (9 seconds by default). Without a limit the client would retry forever, and one unavailable or deleted
+ * topic would block the publishing of events to all other topics.
  */
 const PRODUCER_RETRIES = 15
-/** Retries of a request for a topic's partitions, as in the other clients. */
+/** The maximum number of retries of a metadata request for a topic's partitions. */
 const METADATA_RETRIES = 3
 const FETCH_BYTES = 8 << 20
 const PARTITION_BYTES = 1 << 20
-/** The protocol's special timestamps for the first retained offset and the next offset. */
+/**
+ * The special timestamps with which Kafka's ListOffsets request asks for a partition's first retained offset and its
+ * end.
+ */
 const [EARLIEST, LATEST] = [-2n, -1n]
 const READ_COMMITTED = 1
 /** The protocol's resource type of a topic's configuration. */
@@ -49,7 +53,10 @@ const TOPIC_RESOURCE = 2
  * Readers store their own positions, so they join no Kafka consumer group and commit no offsets.
  */
 export class KafkaEventLog implements EventLog, AsyncDisposable {
-  /** By default Kafka acknowledges before syncing, and only one replica may be in sync. */
+  /**
+   * Durability is `memory`, because by default Kafka acknowledges a write before syncing it to disk, and even if only
+   * one replica is in sync.
+   */
   readonly guarantees: LogGuarantees = { engine: 'kafka', durability: 'memory', atomic: false }
   readonly #package: KafkaPackage
   readonly #options: KafkaOptions
@@ -168,7 +175,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     const next = [...from]
     const ends = to === undefined ? undefined : await this.#offsetsOf(topic, to)
     const isWanted = (partition: number): boolean => {
-      // A topic may get more partitions while it is read.
+      // Start at offset 0 in a partition that has no position yet, because partitions may be added while the topic is
+      // read.
       next[partition] ??= 0
       return ends === undefined || next[partition] < (ends[partition] ?? 0)
     }
@@ -178,7 +186,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     const { promise: ended, resolve: end } = withResolvers<undefined>()
     const abort = (): void => end(undefined)
     signal?.addEventListener('abort', abort, { once: true })
-    /** One request for each broker. */
+    /** The fetch request in flight to each broker, by broker id. */
     const asked = new Map<number, Promise<Fetched>>()
     let isInCallback = false
     try {
@@ -218,7 +226,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   async extent(topic: string): Promise<LogExtent> {
     const partitions = await this.#partitionsOf(topic, true)
-    // The topic is created on the first publish.
+    // A topic does not exist until the first event is published to it, so report a missing topic as empty.
     if (partitions === undefined) return { start: this.#emptyPosition, end: this.#emptyPosition }
     const at = async (timestamp: bigint): Promise<LogPosition> => {
       const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp }))
@@ -232,7 +240,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       return offsets
     }
     try {
-      // The admin client caches its own partition count, which may lack new partitions.
+      // Clear the admin client's cached metadata if it does not know all of the topic's partitions yet.
       const { topics } = await this.#admin.metadata({ topics: [topic] })
       if (topics.get(topic)!.partitionsCount < partitions) this.#admin.clearMetadata()
       const [start, end] = await Promise.all([at(EARLIEST), at(LATEST)])
@@ -323,7 +331,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       await this.#admin
         .createTopics({ ...options, configs: [...KEEP_UNTIL_TRIMMED] })
         .catch((error: unknown) => {
-          // A cluster may forbid unlimited retention. The topic then gets its defaults, which Dure logs as a conflict.
+          // If the cluster forbids unlimited retention, create the topic with the cluster's default retention instead.
+          // Dure later logs that this retention conflicts with its own.
           if (!['POLICY_VIOLATION', 'INVALID_CONFIG'].some((code) => this.#hasErrorCode(error, code)))
             throw error
           return this.#admin.createTopics(options)
@@ -383,7 +392,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 }
 
-/** An event, with its index in the call of `append`. */
+/** An event, with its index in the array that was passed to `append`. */
 interface IndexedEvent {
   readonly event: NewEvent
   readonly index: number

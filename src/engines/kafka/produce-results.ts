@@ -5,7 +5,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
   87: "it fails the broker's validation (INVALID_RECORD)",
 }
 
-/** The offset of the first record that a partition has appended, or the reason why it refuses its batch. */
+/** The result of sending a batch to one partition: the offset of its first record, or why the broker rejected it. */
 export type PartitionResult = { readonly offset: number } | { readonly refusal: string }
 
 /** The fields of the client's errors that hold the brokers' responses. */

@@ -4,7 +4,7 @@ import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event
 
 /** The maximum size of a batch. By default, a broker refuses one above 1,048,588 bytes. */
 const BATCH_BYTES_MAX = 1_000_000
-/** An upper bound of one record's headers and length fields. */
+/** An upper bound for the bytes that a record needs besides its key and value: its headers and length fields. */
 const RECORD_BYTES = 400
 
 /** Splits events into batches that a broker accepts, even if they all go to one partition. */
@@ -68,7 +68,10 @@ interface Aborted {
 
 export interface FetchedPartition {
   readonly partition: number
-  /** The next offset to read, which skips hidden records too. */
+  /**
+   * The offset at which to continue reading. It is also past transaction markers and aborted records, which yield no
+   * events.
+   */
   readonly next: number
   readonly events: readonly LogEvent[]
 }
@@ -95,7 +98,7 @@ export function eventsOf(
     while (waiting[0] !== undefined && waiting[0].firstOffset <= last)
       aborting.add(waiting.shift()!.producerId)
     if (attributes & IS_CONTROL) {
-      // A marker ends the transaction, so the producer's next records belong to another one.
+      // A commit or abort marker ends the producer's transaction, so stop treating the producer's records as aborted.
       aborting.delete(producerId)
     } else if (!(attributes & IS_TRANSACTIONAL && aborting.has(producerId))) {
       for (const record of records) {
@@ -125,8 +128,8 @@ function eventOf(
   timeMs: number,
 ): LogEvent {
   const trace = headerOf(record, TRACE)
-  // Kafka refuses implausible timestamps, so the event's own time is in a header and may differ from the
-  // record's.
+  // Prefer the event time in the record's header. It may differ from the record's timestamp, because Kafka rejects
+  // timestamps that are too far from the broker's clock.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
   return {
     partition,
@@ -145,5 +148,7 @@ const headerOf = ({ headers }: KafkaRecord, wanted: Buffer): string | undefined 
   headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]?.toString()
 
 const none = utf8('')
-/** A record without a value deletes its key in a compacted topic. Handlers receive it as `null`. */
+/**
+ * The data given to handlers for a Kafka tombstone (a record without a value, which deletes its key): the JSON `null`.
+ */
 const TOMBSTONE = utf8('null')

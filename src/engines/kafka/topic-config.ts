@@ -10,7 +10,9 @@ export const KEEP_UNTIL_TRIMMED = [
   { name: 'cleanup.policy', value: 'delete' },
 ] as const
 
-/** Interprets a topic's values of the settings in `KEEP_UNTIL_TRIMMED`. */
+/**
+ * Derives a topic's retention limits from its Kafka settings `cleanup.policy`, `retention.ms` and `retention.bytes`.
+ */
 export function retentionOf(
   configs: readonly { readonly name: string; readonly value?: string | null | undefined }[],
 ): LogRetention {
@@ -19,7 +21,7 @@ export function retentionOf(
   const policies = (setting('cleanup.policy') ?? 'delete').split(',').map((policy) => policy.trim())
   const deletes = policies.includes('delete')
   const isCompacted = policies.includes('compact')
-  // The limits apply only under the policy `delete`.
+  // Reads a retention limit. Kafka enforces it only if `cleanup.policy` includes `delete`; otherwise there is no limit.
   const limit = (name: string): number => {
     const value = Number(setting(name) ?? -1)
     return deletes && value >= 0 ? value : Number.POSITIVE_INFINITY

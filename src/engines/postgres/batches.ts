@@ -9,17 +9,19 @@ interface Waiting<Request, Response> {
   isAbandoned: boolean
 }
 
-/** A batch in flight. */
+/** A batch of requests that has been sent to PostgreSQL as one statement and has no response yet. */
 export interface Batch {
-  /** The calls that wait for it. */
+  /** The calls that are waiting for this batch's response. */
   readonly calls: readonly Call[]
-  /** Waits for the response for at least this long, even if all callers have left. */
+  /**
+   * Keeps waiting for the batch's response for at least `durationMs`, even if all its calls have timed out or aborted.
+   */
   keepFor(durationMs: number): void
 }
 
 /** Reports that a batch certainly had no effect. Its requests return to the head of the queue. */
 export interface Postponed {
-  /** A call for which this returns false is not sent again, and times out. */
+  /** Decides whether a call's request is sent again. If it returns false, the call is left to time out. */
   readonly shouldResend: (call: Call) => boolean
 }
 
@@ -32,7 +34,7 @@ export interface BatchOptions<Request, Response> {
   ) => Promise<readonly Response[] | Postponed>
   /** The maximum number of batches in flight. */
   readonly concurrency: number
-  /** The size of a request, which counts towards the limit of a batch. */
+  /** Returns the size of a request in bytes, which counts towards the size limit of a batch. */
   readonly bytesOf?: (request: Request) => number
   /** Whether the request may have changed something if it gets no response. */
   readonly hasEffect?: (request: Request) => boolean
@@ -41,7 +43,7 @@ export interface BatchOptions<Request, Response> {
 const COUNT_MAX = 100
 const BYTES_MAX = 3 << 20
 const BATCH_MS = 60_000
-/** How often a batch in flight checks whether it still has callers. */
+/** How often to check whether any call still waits for a batch in flight. If none does, the batch is aborted. */
 const CHECK_MS = 100
 
 /**
@@ -52,7 +54,10 @@ export class Batches<Request, Response> {
   readonly #options: BatchOptions<Request, Response>
   #waiting: Waiting<Request, Response>[] = []
   #inFlight = 0
-  /** Why the last batch was postponed, if it was. */
+  /**
+   * The reason why the last batch had no effect and was put back in the queue, such as a held lock. Otherwise
+   * undefined.
+   */
   #obstacle: string | undefined
 
   constructor(options: BatchOptions<Request, Response>) {
@@ -81,7 +86,7 @@ export class Batches<Request, Response> {
 
   async #sendAll(): Promise<void> {
     this.#inFlight++
-    // Requests that are made in the same tick share a batch.
+    // Yield once before sending, so that requests made in the same tick share a batch.
     await undefined
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch()
@@ -111,7 +116,7 @@ export class Batches<Request, Response> {
     const shared = new Call(BATCH_MS, this.#obstacle ?? 'PostgreSQL did not respond')
     let keptUntilMs = 0
     const check = setInterval(() => {
-      // If a caller times out, its error reports the batch's last problem.
+      // Copy the batch's latest failure reason to each of its calls, so that a call's timeout error can report it.
       for (const { call } of batch) call.problem = shared.problem
       if (performance.now() >= keptUntilMs && batch.every(({ isAbandoned }) => isAbandoned))
         shared.interrupt('aborted', 'all callers of the batch have aborted or timed out')

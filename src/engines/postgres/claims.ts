@@ -7,7 +7,7 @@ import { bytesOfHex } from './entry-row.ts'
 import { base64, encodeComparisons } from './requests.ts'
 import type { CommitResponse } from './writes.ts'
 
-/** Encodes a claim for the function `apply`; see `schema/claim.ts`. */
+/** Encodes a request to claim rows, such as jobs, as JSON for the SQL function `apply`; see `schema/claim.ts`. */
 export function encodeClaim({ comparisons = [], selections, label, skipMarker }: ClaimRequest): string {
   return JSON.stringify({
     compare: encodeComparisons(comparisons),
@@ -29,7 +29,10 @@ function encodeSource(source: ClaimSource): object {
   }
 }
 
-/** `labelBytes` is the size of the request's label, which the values in the response begin with. */
+/**
+ * Decodes the server's response to a claim. Each returned value starts with the request's `label`, whose size is
+ * `labelBytes`.
+ */
 export function decodeClaim(response: CommitResponse, labelBytes: number): ClaimResult {
   if (!response.committed) return { committed: false, found: response.found!.map(versionFromNumber) }
   const fields = response.moved?.split(',') ?? []

@@ -11,7 +11,7 @@ const parseBytea = (text: string): Buffer =>
         'latin1',
       )
 
-/** By type OID: bool, bytea, int2, int4, float4, float8, json and jsonb. */
+/** The parsers of column values, by PostgreSQL type OID: bool, bytea, int2, int4, float4, float8, json and jsonb. */
 const parsers: Readonly<Record<number, (text: string) => unknown>> = {
   16: (text) => text === 't',
   17: parseBytea,

@@ -23,7 +23,7 @@ const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
 interface Query {
   readonly text: string
   readonly values?: readonly unknown[]
-  /** Replaces `values` once an attempt of the call has got no response. */
+  /** The parameters to use instead of `values` when the statement is resent after an attempt that got no response. */
   readonly resentValues?: readonly unknown[]
   /** Whether the statement may have changed something if no response arrives. */
   readonly hasEffect?: boolean
@@ -32,9 +32,12 @@ interface Query {
 /** Sends statements to the primary. Through restarts and failovers, a statement is retried until its call times out. */
 export class Connections {
   readonly #servers: readonly Server[]
-  /** Selects the server that is assumed to be the primary: each failure moves on to the next one. */
+  /**
+   * The number of failovers so far. It selects the server that is assumed to be the primary, so each one moves to the
+   * next.
+   */
   #failures = 0
-  /** Follows the settings of the primary, once it has responded. */
+  /** The durability of commits. It is updated from the primary's settings once the primary has responded. */
   durability: Guarantees['durability'] = 'synced'
   /** The schema as a quoted identifier. */
   readonly schema: string
@@ -90,7 +93,8 @@ export class Connections {
     try {
       return await this.#attempt(call, false, () => (pending = this.#server.connect()))
     } catch (error) {
-      // The connection may arrive after the call has ended. If it fails instead, the caller has the call's error.
+      // If the connection attempt succeeds after the call has timed out or aborted, close the connection. If it fails,
+      // ignore that error, because the caller already gets the call's error.
       pending?.then((client) => client.end()).catch(() => undefined)
       throw error
     }
@@ -100,7 +104,7 @@ export class Connections {
     await Promise.all(this.#servers.map((server) => server.close()))
   }
 
-  /** Never retries, because an error aborts the application's transaction. */
+  /** Runs a statement in the application's transaction. It never retries, because an error aborts that transaction. */
   async #queryInTransaction(
     call: Call,
     { text, values = [], hasEffect = false }: Query,
@@ -144,13 +148,16 @@ export class Connections {
       // server is a replica.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isOutcomeUnknown ||= hasEffect
-      // A server that reports a lock timeout is the primary, and is working.
+      // Try the next server, except after a lock timeout: a server that reports one is the primary, and is working.
       if (!isLockTimeout(error)) this.#failOver(failures)
       await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
 
-  /** Many calls fail together, and only the first one moves on. An address may now lead to another server, so the schema and the settings are checked again. */
+  /**
+   * Moves on to the next server after a failure. When many calls fail together, only the first of them does so. The
+   * schema and the settings are then checked again, because even the same address may now lead to another server.
+   */
   #failOver(failuresBefore: number): void {
     if (failuresBefore !== this.#failures) return
     this.#failures++

@@ -4,14 +4,18 @@ import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 export const DURABILITY_COLUMNS = `current_setting('fsync') as fsync, current_setting('synchronous_commit') as level,
   current_setting('synchronous_standby_names') as standbys, (select count(*) from pg_stat_replication) as following`
 
-/** How durable a commit is when the server acknowledges it. `named` is the number of replicas in the options. */
+/**
+ * Derives from the server's settings how durable an acknowledged commit is. `named` is the number of replicas listed in
+ * the engine's options.
+ */
 export function durabilityOf(
   { fsync, level, standbys, following }: Readonly<Record<string, unknown>>,
   named: number,
 ): Guarantees['durability'] {
   if (fsync === 'off' || level === 'off') return 'memory'
   const list = String(standbys).trim()
-  // With `local` and `remote_write` no replica has synced the commit.
+  // Without synchronous standbys, or with `synchronous_commit` at `local` or `remote_write`, only the primary is known
+  // to have synced the commit to disk.
   if (list === '' || (level !== 'on' && level !== 'remote_apply')) return 'synced'
   const awaited = Number(/^(?:(?:any|first)\s+)?(\d+)\s*\(/i.exec(list)?.[1] ?? 1)
   const replicas = Math.max(named, Number(following), list.split(',').length)

@@ -5,19 +5,26 @@ import type { Connections } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
 import type { Writes } from './writes.ts'
 
-/** `POLL_MS` is the polling interval of the expirer and its standby. All other clients use `BYSTANDER_POLL_MS`. */
+/**
+ * How often clients poll for expired rows. The client that removes them (the expirer) and its standby poll every
+ * `POLL_MS`, and all other clients every `BYSTANDER_POLL_MS`.
+ */
 const POLL_MS = 500
 const BYSTANDER_POLL_MS = 5_000
 /** The delay between commits while a backlog of expired rows is removed. It leaves the lock to other commits. */
 const BACKLOG_POLL_MS = 50
-/** Other clients leave an expired row to the expirer for this long. */
+/**
+ * How long a row must be overdue before any client removes it. Until then it is left to the one client elected to do
+ * so.
+ */
 const GRACE_MS = 250
 const CALL_MS = 5_000
 const EXPIRER_RANK = 0
 
 /**
- * Removes expired rows on time. One client of the schema, the expirer, does this, and a second one stands by. The ranks
- * only save work: removal is an ordinary commit, so it is safe for any number of clients to do it.
+ * Removes expired rows on time. One client of the schema, the expirer, is elected to do this, and a second one stands
+ * by. The election only avoids duplicate work: removal is an ordinary commit, so any number of clients can do it
+ * safely.
  */
 export class Expiry {
   readonly #connections: Connections
@@ -25,14 +32,18 @@ export class Expiry {
   readonly #warning: FailureWarning
   readonly #client = randomUUID()
   #rank: number | null = null
-  /** Until this time, this client polls as often as the standby does. */
+  /**
+   * Until this time, this client polls for expired rows at the short interval (`POLL_MS`), because it wrote rows that
+   * expire soon.
+   */
   #standByUntilMs = 0
-  /** Undefined during a poll. */
+  /** The timer of the next poll for expired rows. Undefined while a poll is running. */
   #timer: NodeJS.Timeout | undefined
   #pollAtMs = 0
   /**
-   * The first interval is halved. Otherwise each poll would coincide with the fallback poll of the watches that started
-   * with the store, and the pool would open a second connection for it.
+   * The next polling interval of a client that is neither the expirer nor its standby. The first interval is halved.
+   * Otherwise each poll would coincide with the periodic poll of the watches that started with the store, and the pool
+   * would open a second connection for it.
    */
   #bystanderPollMs = BYSTANDER_POLL_MS / 2
   #isClosed = false
@@ -48,8 +59,8 @@ export class Expiry {
   }
 
   /**
-   * Makes this client poll as often as the standby until the committed rows with a short TTL have expired. At its usual
-   * interval, it would notice too late that the expirer is gone.
+   * If the committed transaction wrote rows with a short TTL, polls at the short interval until they have expired. At
+   * its usual interval, this client would notice too late that the client elected to remove them has died.
    */
   expect({ operations }: Transaction): void {
     const nowMs = performance.now()
@@ -67,7 +78,8 @@ export class Expiry {
     clearTimeout(this.#timer)
     if (this.#rank === null) return
     const text = `delete from ${this.#connections.schema}.expirer where client = $1`
-    // If this fails, the role is freed when its term expires.
+    // Errors are ignored: if this client cannot give up its role in removing expired rows, the role expires after a few
+    // seconds.
     await this.#connections
       .query(new Call(timeoutMs), { text, values: [this.#client] })
       .catch(() => undefined)
@@ -77,7 +89,7 @@ export class Expiry {
     if (this.#isClosed) return
     clearTimeout(this.#timer)
     this.#pollAtMs = performance.now() + delayMs
-    // Polling does not keep the process alive.
+    // The timer is unref'd, so that polling for expired rows does not keep the process alive.
     this.#timer = setTimeout(async () => {
       this.#timer = undefined
       try {
@@ -90,7 +102,7 @@ export class Expiry {
     }, delayMs).unref()
   }
 
-  /** Returns the delay until the next poll. */
+  /** Checks once for expired rows, removes them if this client should, and returns the delay until the next poll. */
   async #poll(): Promise<number> {
     const text = `select own_rank, left_ms from ${this.#connections.schema}.poll_expiry($1)`
     const startMs = performance.now()

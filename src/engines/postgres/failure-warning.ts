@@ -22,7 +22,8 @@ export class FailureWarning {
   }
 
   failed(error: unknown): void {
-    // If the server is unavailable or the schema is unusable, the application's own calls report it.
+    // Do not warn if the server is unavailable or the schema is unusable, because the application's own calls report
+    // that.
     if (!this.#connections.isPrepared || (error instanceof DureError && error.retryable)) return
     if (this.#isFailing) return
     this.#isFailing = true

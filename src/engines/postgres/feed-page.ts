@@ -10,7 +10,7 @@ const NO_COMMIT = Number.MAX_SAFE_INTEGER
 
 export interface FeedChange extends FeedPosition {
   readonly key: Uint8Array
-  /** Undefined for a deletion. */
+  /** The key's new value, or undefined if the key was deleted. */
   readonly value: Uint8Array | undefined
 }
 
@@ -22,12 +22,18 @@ export interface FeedRequest {
 
 export interface FeedPage {
   readonly history: string
-  /** All requested changes up to `upTo`, in commit order. There may be others among them. */
+  /**
+   * All requested changes up to the position `upTo`, in commit order. Changes that no request asked for may be included
+   * too.
+   */
   readonly changes: readonly FeedChange[]
   readonly upTo: FeedPosition
   /** Whether the page ends before the latest commit. */
   readonly isFull: boolean
-  /** False if changes after the position were compacted, or if a failover lost the position's commit. */
+  /**
+   * Whether the feed still has all changes after `position`. False if some were compacted, or if a failover lost the
+   * position's commit.
+   */
   isRetained(position: FeedPosition): boolean
 }
 
@@ -79,8 +85,9 @@ export async function readFeedPage(
 }
 
 /**
- * Divides the keys into buckets at ascending `bounds`, and gives the first commit that is wanted of each bucket.
- * Overlapping ranges share a bucket. The buckets between ranges need no commits.
+ * Converts the requested key ranges to query parameters. `bounds` divides all keys into consecutive buckets, and
+ * `firstCommits` has the first commit number to read for each bucket. Overlapping ranges share a bucket, and the gaps
+ * between ranges get `NO_COMMIT`, so nothing is read for them.
  */
 function bucketsOf(requests: readonly FeedRequest[]): { bounds: Uint8Array[]; firstCommits: number[] } {
   const merged: { from: Uint8Array; to: Uint8Array | undefined; firstCommit: number }[] = []

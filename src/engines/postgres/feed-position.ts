@@ -8,7 +8,9 @@ export interface FeedPosition {
   readonly ordinal: number
 }
 
-/** The ordinal after all changes of a commit. */
+/**
+ * An ordinal higher than that of any change. A position with it means that all changes of its commit have been seen.
+ */
 export const END_OF_COMMIT = 1_000_000
 
 export const comparePositions = (left: FeedPosition, right: FeedPosition): number =>

@@ -8,13 +8,22 @@ import { type FeedChange, type FeedPage, readFeedPage } from './feed-page.ts'
 import { comparePositions, type FeedPosition } from './feed-position.ts'
 import { Registrations, type WatchedRange } from './registrations.ts'
 
-/** The polling interval for ranges that get no notifications, for example behind a pooler. */
+/**
+ * How often to poll the change feed for watched ranges that get no notifications, for example behind a connection
+ * pooler.
+ */
 const POLL_MS = 100
-/** The polling interval for all other ranges. It bounds the delay that a lost notification causes. */
+/**
+ * How often to poll the change feed for watched ranges that do get notifications. It bounds the delay that a lost
+ * notification causes.
+ */
 const FALLBACK_POLL_MS = 5_000
 const CALL_MS = 10_000
 const RETRY_DELAY_MS = 200
-/** The maximum number of concurrent reads. The second one keeps a long scan for one watch from delaying all others. */
+/**
+ * The maximum number of concurrent reads of the change feed. With two, a long scan for one watch does not delay all
+ * others.
+ */
 const READS_MAX = 2
 
 interface State {
@@ -27,7 +36,10 @@ export interface Reader {
   readonly watched: WatchedRange
   readonly history: string
   position: FeedPosition
-  /** Why the range has to be read. Undefined if nothing suggests a change after `position`. */
+  /**
+   * Why the watched range must be read again: `hint` after a notification or another sign of a possible change, and
+   * `fallback` for the periodic poll that covers lost notifications. Undefined if no read is needed.
+   */
   staleBy: 'hint' | 'fallback' | undefined
   /** Present while the watch waits for a read. */
   waiting: Waiting | undefined
@@ -50,7 +62,7 @@ export class Feed {
   readonly #registrations: Registrations
   readonly #states: Batches<undefined, State>
   readonly #readers = new Map<WatchedRange, Set<Reader>>()
-  /** The readers that are waiting and stale. */
+  /** The readers that need a read of the feed: their watch is waiting for changes, and their range may have changed. */
   readonly #due = new Set<Reader>()
   #readCount = 0
   #pollTimer: NodeJS.Timeout | undefined
@@ -74,7 +86,7 @@ export class Feed {
     })
   }
 
-  /** The latest commit. */
+  /** Reads the current end of the change feed, which is the latest commit. */
   now(call: Call): Promise<State> {
     return this.#states.send(call, undefined)
   }
@@ -108,7 +120,9 @@ export class Feed {
     })
   }
 
-  /** A call of `next` that is in progress resolves without changes. */
+  /**
+   * Removes a reader whose watch has ended. If a call of `next` is waiting for it, that call resolves without changes.
+   */
   release(reader: Reader): void {
     const readers = this.#readers.get(reader.watched)!
     readers.delete(reader)
@@ -139,7 +153,7 @@ export class Feed {
     }, POLL_MS)
   }
 
-  /** Polls the ranges that are not registered, and tries to register them. */
+  /** Polls the watched ranges for which the server sends no notifications yet, and asks the server to send them. */
   #poll(): void {
     for (const [watched, readers] of this.#readers) {
       if (watched.isRegistered) continue
@@ -171,12 +185,14 @@ export class Feed {
   async #readDue(): Promise<void> {
     this.#readCount++
     do {
-      // Watches that become due in the same iteration of the event loop share the read.
+      // Wait for the next iteration of the event loop, so that all watches that need a read by then share one
+      // statement.
       await new Promise((resolve) => setImmediate(resolve))
       const readers = [...this.#due]
       this.#due.clear()
       for (const reader of readers) reader.isReading = true
-      // Readers that a full page did not satisfy continue with their own reads, so that a watch that is far behind cannot starve them.
+      // If the page was full, read again for only the readers that got no changes from it. Otherwise a watch that is
+      // far behind could fill every page and starve them.
       for (let rest = readers; rest.length > 0; ) rest = await this.#read(rest)
     } while (this.#due.size > 0)
     this.#readCount--
@@ -210,7 +226,10 @@ export class Feed {
     return this.#finishRead(readers, true)
   }
 
-  /** Returns the readers that keep reading. */
+  /**
+   * Ends a read of the feed. Returns the readers that need the next page: those still waiting for changes after a full
+   * page.
+   */
   #finishRead(readers: readonly Reader[], isPageFull: boolean): Reader[] {
     const rest: Reader[] = []
     for (const reader of readers) {

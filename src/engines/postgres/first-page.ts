@@ -3,8 +3,9 @@ import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 
 /**
- * Runs the first query of a strong range read, whose `$1` and `$2` are the bounds. If a committed SQL transaction has
- * staged a write in the range, the write is applied and the query runs again. Otherwise this costs no extra statement.
+ * Runs the first query of a strongly consistent range read, with the range's bounds as `$1` and `$2`. The same
+ * statement checks whether the range has a staged write, one that an application's SQL transaction has committed but
+ * Dure has not applied yet. If so, the write is applied and the query runs again.
  */
 export async function readFirstPage(
   { connections, writes }: { readonly connections: Connections; readonly writes: Writes },

@@ -6,14 +6,14 @@ import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 
 const RELEASE_MS = 5_000
-/** The number of keep-alives per time to live. */
+/** How many keep-alives are sent for a lease during one TTL. */
 const KEEP_ALIVES_PER_TTL = 3
 
 interface Kept {
   /** When the last acknowledged keep-alive was sent. The lease is valid for `ttlMs` from then. */
   fromMs: number
   readonly timer: NodeJS.Timeout
-  /** Signals the loss on time, even while a keep-alive is in flight. */
+  /** The timer that marks the lease as lost when its TTL runs out, even if a keep-alive is still in flight. */
   end: NodeJS.Timeout | undefined
 }
 
@@ -53,7 +53,10 @@ export class Leases {
     return lease
   }
 
-  /** Signals the loss to all holders, and deletes the rows. Rows that are not deleted in time expire. */
+  /**
+   * Marks all leases of the store as lost, which aborts their signals, and deletes their rows. Rows that are not
+   * deleted within `timeoutMs` expire.
+   */
   async close(timeoutMs: number): Promise<void> {
     const held = [...this.#held.keys()]
     for (const lease of held) {
@@ -68,7 +71,7 @@ export class Leases {
     ttlMs: number,
     { signal, sentMs }: { readonly signal: AbortSignal | undefined; readonly sentMs: number },
   ): HeldLease {
-    // A lease that cannot be released expires.
+    // Errors are ignored: a lease that cannot be released expires after its TTL.
     const release = (): void => void lease.release({ timeoutMs: RELEASE_MS }).catch(() => undefined)
     const lease = new HeldLease({
       ...{ owner: this, id: String(id), engineId: id, token: id as FencingToken, ttlMs },
@@ -98,7 +101,8 @@ export class Leases {
     while (this.#toKeep.size > 0) {
       const leases = [...this.#toKeep].filter((lease) => !this.#loseIfExpired(lease))
       this.#toKeep.clear()
-      // A slow response must not delay the next keep-alive of the shortest lease. Longer leases keep waiting for it.
+      // Wait for this renewal only until the lease with the shortest TTL needs its next keep-alive. The statement
+      // itself keeps running, so a slow response can still renew the longer leases.
       const shortestMs = [...this.#held.keys()].reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity)
       if (leases.length > 0)
         await new Call(shortestMs / KEEP_ALIVES_PER_TTL).waitForShared(this.#keepThese(leases))
@@ -127,7 +131,8 @@ export class Leases {
         } else this.#lose(lease, 'it expired')
       }
     } catch {
-      // The next keep-alive retries. If none succeeds in time, the lease's signal reports the loss.
+      // The renewal failed, and the next keep-alive retries it. A lease whose TTL has run out in the meantime is marked
+      // as lost.
       for (const lease of leases) this.#loseIfExpired(lease)
     }
   }

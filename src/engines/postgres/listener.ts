@@ -17,7 +17,7 @@ type Client = Awaited<ReturnType<Connections['connect']>>
 
 export interface ListenerEvents {
   readonly onNotification: (payload: string) => void
-  /** `isListening` has changed. */
+  /** Called when the listener starts or stops receiving notifications, that is, when `isListening` changes. */
   readonly onChange: () => void
 }
 
@@ -59,7 +59,8 @@ export class Listener {
         if ((await this.#probe()) && !this.#isClosed) this.#client = opened
       } else retryInMs = POOLED_RECONNECT_MS
     } catch {
-      // Watches poll until a later attempt succeeds, and their reads report what is wrong with the server.
+      // Ignore the failure to listen. Watches poll until a later attempt succeeds, and their reads report any problem
+      // with the server.
     }
     this.#connectAtMs = performance.now() + retryInMs
     this.#isBusy = false
@@ -72,7 +73,7 @@ export class Listener {
     const client = this.#client
     if (client === undefined || this.#isBusy) return
     this.#isBusy = true
-    // A probe that cannot be sent counts as lost.
+    // Send a test notification, and drop the listening connection if it does not arrive or cannot be sent.
     if (!(await this.#probe().catch(() => false))) this.#drop(client)
     this.#isBusy = false
   }
@@ -91,7 +92,9 @@ export class Listener {
     this.#events.onChange()
   }
 
-  /** Whether a notification that is sent through the pool arrives. */
+  /**
+   * Sends a test notification through the connection pool, and returns whether the listening connection receives it.
+   */
   async #probe(): Promise<boolean> {
     const call = new Call(CALL_MS)
     const arrived = new Promise<void>((resolve) => (this.#onProbe = resolve))
@@ -108,7 +111,8 @@ export class Listener {
     const marked = `select pg_backend_pid() as pid, '${this.channel}'`
     const pidNow = async (): Promise<number> => Number((await queryOn(call, client, marked))[0]!.pid)
     const pid = await pidNow()
-    // A pooler announces a made-up process id to its clients, so a matching id proves a direct connection.
+    // A connection pooler announces a made-up backend process id to its clients, so if the announced id equals
+    // `pg_backend_pid()`, the connection is direct.
     if (pid === (client as { readonly processID?: number }).processID) return true
     // A pooler in session mode is acceptable too. In that mode the server session stays the same and runs no other
     // client's statements.
@@ -132,5 +136,5 @@ async function queryOn(
   return ended.value.rows
 }
 
-/** An error means that the connection is already broken. */
+/** Closes a connection. Errors are ignored, because they only mean that it is already broken. */
 const end = (client: Client | undefined): Promise<void> | undefined => client?.end().catch(() => undefined)

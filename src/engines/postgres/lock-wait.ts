@@ -1,6 +1,9 @@
 import type { Call } from '../core/call.ts'
 
-/** The time that a call reserves for the server's response, so that it learns that nothing was written. */
+/**
+ * A call stops waiting for the write lock this long before its deadline, at most. That leaves time for the server's
+ * response, from which the call learns that nothing was written.
+ */
 const RESPONSE_MS_MAX = 250
 const RESPONSE_SHARE = 0.2
 
@@ -8,7 +11,10 @@ const RESPONSE_SHARE = 0.2
 export const lockWaitMs = ({ remainingMs, timeoutMs }: Call): number =>
   Math.floor(remainingMs - Math.min(RESPONSE_MS_MAX, timeoutMs * RESPONSE_SHARE))
 
-/** Explains a wait for the lock that timed out. `holder` is the result of `acquire_lock`. */
+/**
+ * Builds the error text for a timeout while waiting for the store's write lock. `holder` describes the session that
+ * holds the lock, as returned by the SQL function `acquire_lock`.
+ */
 export const blockedBy = (holder: string): string =>
   `the store's write lock is held by ${holder}. A transaction that was passed as \`tx\` may hold it until it ends: ` +
   'commit or roll back that transaction, or pass it as `tx` to this call too'

@@ -53,7 +53,7 @@ export function checkSchemaName(schema: string): void {
   refuseArgument(`schema is ${described(schema)}`, 'use up to 51 of a-z, 0-9 and "_", a letter first')
 }
 
-/** The messages omit the URLs, because they may contain passwords. */
+/** Validates the connection URLs. The error messages omit the URLs, because they may contain passwords. */
 function checkUrls({ url, replicas = [] }: PostgresOptions): void {
   if (!isPostgresUrl(url)) {
     refuseArgument(`url is ${typeof url === 'string' ? 'not a PostgreSQL URL' : described(url)}`, URL_ADVICE)
@@ -72,7 +72,8 @@ function checkPool({ pool, url, replicas }: PostgresPoolOptions): void {
   if (typeof pool?.connect !== 'function' || typeof pool.idleCount !== 'number' || !('options' in pool)) {
     refuseArgument('pool is not a pg.Pool', 'pass the result of new pg.Pool(…), or pass url instead')
   }
-  // Only the routed pools of `dure.databases` define their counts on the instance.
+  // Reject a pool from `dure.databases`, which may route reads to replicas. Such a pool has `idleCount` as an own
+  // property, while a `pg.Pool` inherits it from its prototype.
   if (Object.hasOwn(pool, 'idleCount')) {
     refuseArgument(
       'pool belongs to dure.databases, and may read from replicas',

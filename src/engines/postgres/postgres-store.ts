@@ -67,7 +67,7 @@ const CLEAN_UP_MS = 1_000
 
 /** Implements the key-value port on PostgreSQL. */
 export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
-  /** `durability` follows the server's settings after its first response. */
+  /** The store's guarantees. Their `durability` is updated from the server's settings after its first response. */
   readonly guarantees: Guarantees
   readonly #connections: Connections
   readonly #calls = new Calls('PostgreSQL did not respond')
@@ -166,7 +166,8 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     options: CallOptions & { readonly tx: SqlTransaction },
   ): Promise<boolean> {
     for (const commit of [...staged.commits, ...(staged.fence === undefined ? [] : [staged.fence])]) {
-      // A lease could end before the commit is applied, and no caller would learn of it.
+      // Reject leases. A staged commit is applied later, so its lease could have ended by then, with no caller left to
+      // notify.
       validateTransaction(commit, () => refuseArgument('a staged commit has a lease', 'use `commit`'))
     }
     validateCallOptions(options)
@@ -271,7 +272,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
       this.#feed.close(CLEAN_UP_MS),
       this.#expiry.close(CLEAN_UP_MS),
     ])
-    // A connection that hangs must not keep the process alive.
+    // Wait only a limited time for the connections to close, so that one that hangs does not keep the process alive.
     const ended = await new Call(CLEAN_UP_MS).waitForShared(this.#connections.close())
     if (ended !== undefined && 'error' in ended) throw ended.error
   }

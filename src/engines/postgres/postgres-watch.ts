@@ -10,7 +10,10 @@ import { cursorOf, END_OF_COMMIT, type FeedPosition, positionOf } from './feed-p
 
 const BEGIN_MS = 30_000
 
-/** Reads pages of the feed as its consumer takes them, so a slow consumer holds at most one page. */
+/**
+ * A watch on PostgreSQL. It reads the next page of the change feed only when its consumer has taken the previous one,
+ * so it buffers at most one page.
+ */
 export class PostgresWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #feed: Feed
@@ -46,7 +49,7 @@ export class PostgresWatch implements Watch {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
     try {
-      // The error of `ready` has ended the watch, and is thrown below.
+      // Ignore a rejection of `ready` here. The same error has ended the watch, and is thrown after the loop.
       await this.ready.catch(() => undefined)
       while (this.#end === undefined) {
         for (const change of this.#page) {
@@ -83,8 +86,8 @@ export class PostgresWatch implements Watch {
   }
 
   /**
-   * Advances the consumer's position to the reader's. A waiting reader has found no changes up to its position, so the
-   * consumer misses nothing.
+   * Moves the watch's cursor forward to the position up to which the feed has been read. This is done only while the
+   * watch waits for changes: it then has no undelivered changes before that position, so the consumer misses nothing.
    */
   #catchUp(): void {
     if (this.#reader?.waiting?.isFirst === false) this.#position = this.#reader.position
@@ -95,7 +98,8 @@ export class PostgresWatch implements Watch {
     const position = { commit, ordinal }
     if (this.#end === undefined) {
       this.#reader = this.#feed.open(range, history, position)
-      // The first read reports `compacted` now, and not at the first change.
+      // Read the feed once right away, so that a cursor that is too old fails with `compacted` now and not at the next
+      // change.
       this.#page = await this.#feed.next(this.#reader, true)
     }
     if (this.#end?.error !== undefined) throw this.#end.error

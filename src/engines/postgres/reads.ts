@@ -8,14 +8,19 @@ import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
 import { serialized } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
-/** Several statements may be in flight, so that a slow one does not delay all reads. */
+/**
+ * The maximum number of read statements in flight. It is above one so that a slow statement does not delay all reads.
+ */
 const CONCURRENCY = 4
 
 type Keys = readonly Uint8Array[]
 
 interface Found {
   readonly stored: Stored[]
-  /** Whether a committed SQL transaction has staged a write to one of the keys, which `stored` lacks. */
+  /**
+   * Whether an application's SQL transaction has committed a write to one of the keys that Dure has not applied yet. If
+   * so, `stored` is out of date.
+   */
   readonly isStaged: boolean
 }
 
@@ -34,7 +39,10 @@ export class Reads {
     })
   }
 
-  /** If `isStrong`, staged writes to the keys are applied first. */
+  /**
+   * Reads keys. With `isStrong`, it first applies any writes to them that applications' SQL transactions have committed
+   * and that are still waiting in the table `staged`.
+   */
   async get(call: Call, keys: Keys, isStrong: boolean): Promise<Stored[]> {
     const { stored, isStaged } = await this.#batches.send(call, keys)
     if (!isStaged || !isStrong) return stored
@@ -43,8 +51,9 @@ export class Reads {
   }
 
   /**
-   * Reads inside the application's transaction, without applying staged writes. The commit applies them
-   * first, and then compares the versions that were read.
+   * Reads keys inside the application's transaction, ignoring the writes that still wait in the table `staged`. That is
+   * safe because the later commit applies those writes first, and then checks that the versions read here are
+   * unchanged.
    */
   async getWithin(call: Call, keys: Keys, tx: SqlTransaction): Promise<Stored[]> {
     return (await this.#find(call, keys, serialized(tx, call)))(keys).stored
@@ -57,7 +66,7 @@ export class Reads {
       tx === undefined
         ? `${entries} union all select encode(key, 'hex'), null, null from ${schema}.staged_keys($1::text::bytea[]) as key`
         : entries
-    // An array literal, because drivers disagree about how to send an array of buffers.
+    // Send the keys as one array literal in text form, because drivers disagree about how to send an array of buffers.
     const elements = [...new Set(keys.map(hexOf))].map((hex) => `"\\\\x${hex}"`)
     const rows = await this.#connections.query(call, { text, values: [`{${elements.join()}}`] }, tx)
     const found = new Map(rows.filter(({ version }) => version !== null).map((row) => [row.hexkey, row]))

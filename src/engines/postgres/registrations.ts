@@ -9,9 +9,12 @@ import { REGISTRATION_TTL_MS, STAGED_NOTIFICATION } from './schema/clients.ts'
 const CALL_MS = 5_000
 const RETRY_MS = 1_000
 const RENEWAL_MS = REGISTRATION_TTL_MS / 3
-/** A range stays registered this long after its last watch, because blocks often watch the same range again. */
+/**
+ * How long a key range stays registered for notifications after its last watch ends. Queues and other building blocks
+ * often watch the same range again soon.
+ */
 const LINGER_MS = 5_000
-/** The number of key segments, each ending in a zero byte, by which the server indexes ranges. */
+/** The server looks up watched ranges by a key prefix of at most this many segments. A segment ends in a zero byte. */
 const PREFIX_SEGMENTS = 2
 
 /** A range with watches, which share one registration on the server. */
@@ -20,18 +23,21 @@ export interface WatchedRange {
   readonly range: KeyRange
   watchCount: number
   unwatchedAtMs: number
-  /** Whether a watch has had to wait. Other ranges need no notifications. */
+  /** Whether notifications are wanted for this range. They are once one of its watches has had to wait for a change. */
   isWanted: boolean
-  /** Whether commits in the range are notified. */
+  /** Whether the range is registered on the server, so that commits which change it send a notification. */
   isRegistered: boolean
 }
 
 export interface RegistrationEvents {
-  /** The range may have changes that earlier reads did not see. */
+  /** Called when a watched range may have new changes, and so should be read again. */
   readonly onHint: (watched: WatchedRange) => void
-  /** A transaction that called `add_job` has committed. */
+  /**
+   * Called when a transaction that used the SQL function `add_job` has committed, so that its staged job can be
+   * applied.
+   */
   readonly onStaged: () => void
-  /** No range is registered any longer. */
+  /** Called when all registrations have become invalid, so that no watched range gets notifications any more. */
   readonly onLost: () => void
 }
 
@@ -43,10 +49,13 @@ export class Registrations {
   readonly #warning: FailureWarning
   readonly #byBounds = new Map<string, WatchedRange>()
   readonly #byId = new Map<number, WatchedRange>()
-  /** The ids that may have a row on the server. */
+  /** The ids of the watched ranges that were sent to the server, and so may have a registration row there. */
   readonly #sent = new Set<number>()
   #lastId = 0
-  /** Counts the changes of the listener's state. A registration is valid only for the state in which it was sent. */
+  /**
+   * Incremented whenever the listener connects or disconnects. A registration counts only if this has not changed since
+   * it was sent.
+   */
   #generation = 0
   #isSending = false
   #retryAtMs = 0
@@ -105,7 +114,7 @@ export class Registrations {
     else void this.#listener.connect()
   }
 
-  /** Removes the ranges that are no longer watched, and renews the others when that is due. */
+  /** Unregisters the ranges that are no longer watched, and renews the other registrations before they expire. */
   maintain(): void {
     const beforeMs = performance.now() - LINGER_MS
     for (const watched of this.ranges)
@@ -122,7 +131,7 @@ export class Registrations {
     this.#isClosed = true
     const text = `delete from ${this.#connections.schema}.watcher where channel = $1`
     const values = [this.#listener.channel]
-    // Rows that cannot be deleted expire.
+    // Errors are ignored: registration rows that cannot be deleted from the server expire.
     await Promise.allSettled([
       new Call(timeoutMs).waitForShared(this.#listener.close()),
       this.#sent.size > 0 && this.#connections.query(new Call(timeoutMs), { text, values }),
@@ -137,13 +146,16 @@ export class Registrations {
   async #send(): Promise<void> {
     if (this.#isSending || performance.now() < this.#retryAtMs) return
     this.#isSending = true
-    // Watches that start together are registered in one statement.
+    // Yield once before sending, so that watches that start in the same tick are registered in one statement.
     await undefined
     while (this.#listener.isListening && !this.#isClosed && (await this.#sendChanges()));
     this.#isSending = false
   }
 
-  /** Returns whether it has changed something. */
+  /**
+   * Sends the pending additions, renewals and removals of watched ranges to the server. Returns false if there were
+   * none, or if the statement failed.
+   */
   async #sendChanges(): Promise<boolean> {
     const generation = this.#generation
     const isRenewal = performance.now() >= this.#renewAtMs
@@ -172,14 +184,17 @@ export class Registrations {
     if (generation !== this.#generation) return true
     for (const watched of added.filter(({ isRegistered }) => !isRegistered)) {
       watched.isRegistered = true
-      // Commits before the registration were not notified.
+      // Read the newly registered range again, because commits made before its registration sent no notification.
       this.#events.onHint(watched)
     }
     return true
   }
 }
 
-/** The longest run of up to two whole segments with which all keys of the range start. */
+/**
+ * Returns the prefix by which the server looks up a watched range: the first two segments, or fewer, that all keys of
+ * the range have in common. A segment ends in a zero byte.
+ */
 function prefixOf({ from, to }: KeyRange): Uint8Array {
   let length = 0
   for (let segment = 0; segment < PREFIX_SEGMENTS && to !== undefined; segment++) {

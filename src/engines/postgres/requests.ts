@@ -55,7 +55,9 @@ function encodeOperation(operation: Operation): object {
   }
 }
 
-/** Validation has already checked that the lease belongs to this store. */
+/**
+ * Returns the id of a lease's row. The cast is safe, because validation has checked that this store granted the lease.
+ */
 function idOf(lease: Lease): number {
   const { signal, engineId } = lease as HeldLease
   if (signal.aborted) throw signal.reason

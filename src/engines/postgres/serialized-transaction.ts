@@ -4,15 +4,19 @@ import type { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 
 /**
- * A placeholder among the values of a statement. It becomes the `xid` that an earlier statement returned while this one
- * was queued, or null. The application's ROLLBACK can overtake a queued statement, which would then commit on its own,
- * so a statement that writes must do nothing if it runs in a transaction with another id.
+ * A placeholder among a statement's parameters. It is replaced by the transaction id that the previous statement
+ * returned while this one was queued, or by null. The application's ROLLBACK can overtake a queued statement, which
+ * would then be autocommitted. So a statement that writes compares this id with its current transaction id, and does
+ * nothing if they differ.
  */
 const EXPECTED_XID = Symbol('expected transaction id')
 
 type Turn = { readonly xid: unknown } | { readonly error: unknown }
 
-/** For each transaction with statements in flight, the end of the last one. */
+/**
+ * For each transaction with statements in flight, a promise that resolves when its most recently queued statement has
+ * ended.
+ */
 const lastTurns = new WeakMap<SqlTransaction, Promise<Turn>>()
 
 /**
@@ -63,8 +67,8 @@ export async function callInTransaction<Result>(
 ): Promise<{ readonly result: Result; readonly xid: string }> {
   const inTurn = serialized(tx, call)
   const current = 'select pg_current_xact_id()::text as xid'
-  // A client with `getTransactionStatus` has already been checked for an open transaction. For any other client, the
-  // proof is that two statements get the same transaction id.
+  // Make sure that a transaction is open. A client with `getTransactionStatus` has already been checked. For any other
+  // client, read the transaction id now: if the next statement gets the same id, both ran in one transaction.
   const [before] =
     'getTransactionStatus' in tx ? [] : await connections.query(call, { text: current }, inTurn)
   const text = `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result

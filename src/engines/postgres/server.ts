@@ -13,8 +13,8 @@ import type { EngineOptions } from './options.ts'
 
 const CONNECTIONS_MAX = 10
 /**
- * The size of the reserve pool: enough for a commit that waits for the lock, a read, a lease renewal and one more
- * statement.
+ * The size of the reserve pool, which Dure uses while the application's pool is exhausted. It is enough for a commit
+ * that waits for the write lock, a read, a lease renewal and one more statement.
  */
 const RESERVE_MAX = 4
 export const CONNECT_MS = 2_000
@@ -60,7 +60,8 @@ function borrowedServer(pool: Pool): Server {
       const free = pool.idleCount + pool.options.max - pool.totalCount
       if (free <= pool.waitingCount) return checkOut(reserve)
       const borrowed = await checkOut(pool)
-      // The application released this client inside a transaction, so a write on it would not be committed.
+      // Use the borrowed client only if it is idle (`I`). If the application released it in the middle of a
+      // transaction, a write on it would not be committed, so use the reserve pool instead.
       if ((borrowed.client.getTransactionStatus?.() ?? 'I') === 'I') return borrowed
       borrowed.release()
       return checkOut(reserve)
@@ -84,7 +85,8 @@ export async function runStatement(
   let isBroken = leftMs > 0
   try {
     if (leftMs <= 0) throw new Error('timeout while waiting for a connection')
-    // Older versions of pg ignore the `query_timeout` of a single query.
+    // Enforce the timeout with our own timer, because older versions of pg ignore the `query_timeout` of a single
+    // query.
     const { rows } = await new Promise<{ readonly rows: readonly Row[] }>((resolve, reject) => {
       timer = setTimeout(() => reject(new Error('timeout while waiting for a response')), Math.ceil(leftMs))
       client.query({ text, values: [...values], types: columnTypes }).then(resolve, reject)

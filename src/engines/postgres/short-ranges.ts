@@ -6,24 +6,34 @@ import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
 import { base64 } from './requests.ts'
 import type { Writes } from './writes.ts'
 
-/** The largest `limit` of a range that shares a statement. */
+/** A range read whose `limit` is at most this many rows is batched with concurrent range reads into one statement. */
 export const SHORT_RANGE_ROWS_MAX = 256
-/** Several statements may be in flight, so that a slow one does not delay all ranges. */
+/**
+ * The maximum number of range statements in flight. It is above one so that a slow statement does not delay all range
+ * reads.
+ */
 const CONCURRENCY = 4
-/** The assumed size of a row. It limits a batch to about 12,000 rows. */
+/**
+ * The assumed size of a row when filling a batch of range reads up to its byte limit. It caps a batch at about 12,000
+ * rows.
+ */
 const ROW_BYTES = 256
 
 export interface ShortRange extends KeyRange {
   readonly limit: number
   readonly reverse: boolean
   readonly valueBytesMax: number
-  /** Whether staged writes in the range are applied first. */
+  /**
+   * Whether the read must first apply writes to the range that SQL transactions have committed to the table `staged`.
+   */
   readonly isStrong: boolean
 }
 
 interface Page {
   readonly rows: StoredRow[]
-  /** Whether the range was not read, because a committed SQL transaction has staged a write in it. */
+  /**
+   * True if the range was not read, because the table `staged` has a committed write to it that must be applied first.
+   */
   isStaged: boolean
 }
 

@@ -18,12 +18,13 @@ export interface Snapshot {
 }
 
 /**
- * Holds the snapshots of ranges that are longer than a page, and reuses their connections. These are separate from the
- * pool for statements, so that scans cannot starve the reads and commits in their own loops.
+ * Provides the read-only transactions in which ranges longer than one page are scanned, and reuses their connections.
+ * These connections are separate from the pool for other statements, so that long scans cannot use up the pool and
+ * block the reads and commits that their own loop bodies make.
  */
 export class Snapshots {
   readonly #connections: Connections
-  /** Each idle connection has a timer that ends it. */
+  /** The idle connections, each with the timer that closes it if it is not reused. */
   readonly #idle = new Map<Client, NodeJS.Timeout>()
   #isClosed = false
 
@@ -41,7 +42,7 @@ export class Snapshots {
         return snapshot
       } catch (error) {
         await snapshot.end()
-        // An idle connection may have broken, in which case the next one is tried.
+        // If a reused idle connection turns out to be broken, ignore the error and try the next connection.
         if (reused === undefined || (error as DureError).code !== 'snapshot-expired') throw error
       }
     }
@@ -84,5 +85,5 @@ export class Snapshots {
   }
 }
 
-/** An error means that the connection is already broken. */
+/** Closes a connection. Errors are ignored, because they only mean that it is already broken. */
 const discard = (client: Client): void => void client.end().catch(() => undefined)

@@ -7,15 +7,22 @@ import { encodeRequest } from './requests.ts'
 import { callInTransaction } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
-/** The delay between polls. It grows while no further transaction stages anything. */
+/**
+ * The delay between polls that check whether the application's SQL transactions have ended. It grows until another
+ * transaction stages a write.
+ */
 const POLL_BACKOFF: Backoff = { firstMs: 10, maxMs: 25, factor: 1.05 }
-/** A transaction that stays open for longer is left to the expiry poll. */
+/**
+ * How long to keep polling for the end of an application's transaction. If it stays open longer, its staged writes are
+ * applied by the slower periodic poll for expired rows.
+ */
 const FOLLOW_MS = 60_000
 const CALL_MS = 5_000
 
 /**
- * Stages commits in the application's transactions, and has them applied soon after those transactions end. Dure does
- * not see the application's COMMIT, so it polls the server while a transaction with staged rows is open.
+ * Lets the application's SQL transactions write without holding the store's lock: their writes are inserted into the
+ * table `staged`, and applied soon after the transaction ends. Dure does not see the application's COMMIT, so it polls
+ * the server while such a transaction is open.
  */
 export class Staging {
   readonly #connections: Connections
@@ -34,7 +41,10 @@ export class Staging {
     this.#writes = writes
   }
 
-  /** Stages the commits in the application's transaction. Returns false if a comparison of the fence already fails. */
+  /**
+   * Inserts the commits into the table `staged`, in the application's transaction. Returns false, and inserts nothing,
+   * if a comparison of `fence` (the condition that must still hold at COMMIT) already fails.
+   */
   async stage(call: Call, { commits, fence }: StagedCommits, tx: SqlTransaction): Promise<boolean> {
     const requests = commits.filter(({ operations }) => operations.length > 0).map(encodeRequest)
     const { result: isStaged, xid } = await callInTransaction<boolean>(this.#connections, call, tx, {
@@ -53,7 +63,10 @@ export class Staging {
     return isStaged
   }
 
-  /** Applies the rows that `add_job` has staged. Calls that arrive during a drain share the next one. */
+  /**
+   * Applies the jobs that the SQL function `add_job` has left in the table `staged`. Calls that arrive while this is
+   * running are combined into one further pass.
+   */
   async drainNow(): Promise<void> {
     this.#isDrainWanted = true
     if (this.#isDraining) return
@@ -64,14 +77,17 @@ export class Staging {
         await this.#writes.drain(new Call(CALL_MS))
       }
     } catch (error) {
-      // The rows stay staged for the expiry poll, and for every read and write, which report the cause.
+      // Ignore store errors. The rows stay in the table `staged`, and the periodic poll for expired rows or any later
+      // read or write applies them. Those reads and writes also report the error if it persists.
       if (!(error instanceof DureError)) throw error
     } finally {
       this.#isDraining = false
     }
   }
 
-  /** Applies the rows of the transactions that have already ended, as far as `timeoutMs` allows. */
+  /**
+   * Stops polling. Before that, applies the staged writes of transactions that have already ended, within `timeoutMs`.
+   */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
@@ -88,12 +104,14 @@ export class Staging {
       this.#isPolling = false
       this.#schedulePoll()
     }
-    // The timer does not keep the process alive: any other process applies the rows, at its next expiry poll.
+    // The timer need not keep the process alive: if it exits, another process applies the staged writes when it next
+    // polls for expired rows.
     this.#timer = setTimeout(() => void poll(), backoffMs(POLL_BACKOFF, this.#emptyPolls++)).unref()
   }
 
   async #drainEnded(call: Call): Promise<void> {
-    // A transaction is visible in a snapshot once it has ended, whether it committed or rolled back.
+    // Select the tracked transactions that have ended. `pg_visible_in_snapshot` is true after both a commit and a
+    // rollback.
     const text = `select xid::text as xid, exists (select from ${this.#connections.schema}.staged where id > 0) as is_staged
       from unnest($1::text::xid8[]) as xid where pg_visible_in_snapshot(xid, pg_current_snapshot())`
     try {
@@ -101,7 +119,8 @@ export class Staging {
       if (ended[0]?.is_staged === true) await this.#writes.drain(call)
       for (const { xid } of ended) this.#followed.delete(xid as string)
     } catch (error) {
-      // Nothing is lost: the rows stay staged for the next poll, and for every read and write, which report the cause.
+      // Ignore store errors. The rows stay in the table `staged`, and the next poll or any later read or write applies
+      // them. Those reads and writes also report the error if it persists.
       if (!(error instanceof DureError)) throw error
     }
   }

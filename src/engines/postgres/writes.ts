@@ -15,16 +15,21 @@ export interface CommitResponse {
   readonly existed?: readonly boolean[]
   readonly numbers?: readonly number[]
   readonly found?: readonly number[]
-  /** For each selection of a claim: the number of its rows, and whether it may have left some. */
+  /**
+   * In the response to a claim, for each of its selections: the number of rows moved, and whether more rows may remain.
+   */
   readonly counts?: readonly number[]
   readonly hasMore?: readonly boolean[]
-  /** The rows of a claim; see `movedRowsSql`. */
+  /**
+   * The old keys and new values of the rows that a claim moved, in hexadecimal and separated by commas; see
+   * `movedRowsSql`.
+   */
   readonly moved?: string
   readonly error?: 'lease' | 'reused'
   readonly lease?: number
 }
 
-/** The result of the function `submit`, which describes the fields. */
+/** The JSON that the SQL function `submit` returns. The fields are described in `schema/submit-function.ts`. */
 type Submitted = { readonly failures?: readonly string[] } & (
   | { readonly answers: readonly CommitResponse[] }
   | { readonly holder: string }
@@ -32,7 +37,10 @@ type Submitted = { readonly failures?: readonly string[] } & (
 )
 
 const DRAINING = 'the store was still applying a large backlog of writes from committed SQL transactions'
-/** The longest wait for the lock in one statement. The first is short, so that queued calls soon learn who holds it. */
+/**
+ * How long one statement waits for the store's write lock. The wait grows with each failed attempt. The first is short,
+ * so that queued calls soon learn which session holds the lock.
+ */
 const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
 /**
  * The size that each claim is assumed to add to a batch. This limits the claims per batch, because their responses can be
@@ -45,7 +53,9 @@ interface Request {
   readonly isClaim: boolean
 }
 
-/** Stands for a caller that needs a batch to run, but has no request of its own. */
+/**
+ * An empty request. It makes a batch run only for its side effects: applying staged writes and removing expired rows.
+ */
 const NO_REQUEST: Request = { json: '', isClaim: false }
 
 /**
@@ -60,13 +70,17 @@ export class Writes {
   #batchNumber = 0
   /** The number of consecutive statements that did not get the lock. */
   #blockedCount = 0
-  /** Whether the last batch with requests ended without being applied, so that a copy of it may still reach the server. */
+  /**
+   * Whether the last nonempty batch ended without being confirmed as applied. A delayed copy of it may then still reach
+   * the server.
+   */
   #mayHaveStrayBatch = false
 
   constructor(connections: Connections) {
     this.#connections = connections
     this.#batches = new Batches({
-      // The server remembers only the last batch of each client.
+      // Only one batch may be in flight, because the server deduplicates retries by remembering only each client's last
+      // batch.
       concurrency: 1,
       hasEffect: (request) => request !== NO_REQUEST,
       bytesOf: ({ json, isClaim }) => json.length + (isClaim ? CLAIM_BYTES : 0),
@@ -74,7 +88,7 @@ export class Writes {
     })
   }
 
-  /** What the queued writes are waiting for, if the last attempt did not get the lock. */
+  /** Describes the session that holds the write lock, if the last attempt to write timed out waiting for it. */
   get obstacle(): string | undefined {
     return this.#batches.obstacle
   }
@@ -120,16 +134,17 @@ export class Writes {
     const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
-    // The server need not record a batch of claims that move nothing, unless the record is needed to reject a delayed
-    // duplicate of this batch or of an earlier one.
+    // The server normally stores each batch's number to deduplicate retries. It may skip that write for a batch of only
+    // claims that find no rows, unless the number is needed to reject a delayed duplicate of this batch or an earlier
+    // one.
     const mustRecord = this.#mayHaveStrayBatch || sent.some(({ isClaim }) => !isClaim)
     if (sent.length > 0) this.#mayHaveStrayBatch = true
     const number = ++this.#batchNumber
     for (let upTo: number | null = null; ; ) {
       const waitsMs = batch.calls.map(lockWaitMs).filter((ms) => ms > 0)
       const waitMs = Math.min(backoffMs(LOCK_WAITS, this.#blockedCount), ...waitsMs)
-      // Wait for the statement even if its callers leave. Abandoning it would not end it, and the next batch would wait
-      // for the lock on a second connection.
+      // Keep waiting for the statement even if all its callers time out or abort. Abandoning it would not stop it on
+      // the server, and the next batch would then wait for the write lock on a second connection.
       batch.keepFor(waitMs)
       const values: unknown[] = [this.#client, number, json, waitMs, upTo]
       const [row] = await this.#connections.query(call, {
@@ -152,13 +167,16 @@ export class Writes {
         continue
       }
       call.problem = blockedBy(result.holder)
-      // If an earlier attempt got no response, it may have been applied. Only resending the same batch number can find
-      // that out, so the batch is postponed only when its outcome is known.
+      // The lock wait timed out. Put the requests back in the queue only if no earlier attempt may have been applied.
+      // Otherwise keep resending the same batch number, which is the only way to find out.
       if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
     }
   }
 
-  /** Reports staged writes that could not be applied. Their callers have returned long ago, so no call can fail. */
+  /**
+   * Emits a warning for each write in the table `staged` that could not be applied. The calls that staged them returned
+   * long ago, so there is no caller to throw to.
+   */
   #warnOf({ failures = [] }: Submitted): void {
     for (const failure of failures) {
       const table = `${this.#connections.schema}.staged_failure`

@@ -3,7 +3,10 @@ import { type AdminOptions, checkAdminOptions } from '../../dashboard/api/admin/
 import type { AdminHandler } from '../../dashboard/api/admin/admin-request.ts'
 import { componentsOf } from '../components-of.ts'
 
-/** Checks the arguments at once, and loads the server on the first request, so that importing an integration stays fast. */
+/**
+ * Creates the request handler of the admin console. It validates its arguments immediately, but loads the console's
+ * code only on the first request, so that importing a framework integration stays fast.
+ */
 export function adminHandler<Native>(dure: Dure, options: AdminOptions<Native>): AdminHandler<Native> {
   componentsOf(dure, 'adminApp')
   checkAdminOptions(options)
@@ -16,7 +19,10 @@ export function adminHandler<Native>(dure: Dure, options: AdminOptions<Native>):
   }
 }
 
-/** Removes from a request target as many segments as the pattern of the mount point has, such as `/:tenant/admin`. */
+/**
+ * Strips the mount path from a request's URL, by removing as many leading segments as the mount pattern has. The
+ * pattern may contain parameters, as in `/:tenant/admin`.
+ */
 export function targetBelow(mountPattern: string, target: string): string {
   const segments = mountPattern.split('/').filter((segment) => segment !== '').length
   return target.replace(new RegExp(`^(?:/+[^/?]+){${segments}}`), '')

@@ -10,7 +10,7 @@ export function nodeRequestParts(
   const disconnected = new AbortController()
   if (response.destroyed) disconnected.abort()
   response.once('close', () => response.writableFinished || disconnected.abort())
-  // HTTP/2 has pseudo-headers, and carries the host in one of them.
+  // Drop HTTP/2 pseudo-headers such as `:path`, but use `:authority` as the `host` header if there is none.
   const headers = Object.entries({ host: request.headers[':authority'], ...request.headers }).flatMap(
     ([name, value]) => (value === undefined || name.startsWith(':') ? [] : [[name, String(value)] as const]),
   )
@@ -39,8 +39,9 @@ export async function* expressBody(
 }
 
 /**
- * From this magnitude on, JavaScript writes numbers with an exponent. They are accepted although they may be rounded,
- * because no client sends such a number as an identifier.
+ * Parsed numbers above `Number.MAX_SAFE_INTEGER` are rejected because they may be rounded identifiers, but only below
+ * this limit. From here on JavaScript writes numbers with an exponent, and no client sends such a number as an
+ * identifier.
  */
 const INTEGER_NOTATION_MAX = 1e21
 

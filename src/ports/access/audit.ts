@@ -13,7 +13,7 @@ export interface AuditRecord {
   readonly count: number
 }
 
-/** Name of the audit log's sequence. Each of its rows holds an array of records. */
+/** The key prefix under which the audit log's rows are appended. Each row holds an array of audit records. */
 export const AUDIT = '+audit\0'
 
 export const encodeAuditRecords = (records: readonly AuditRecord[]): Uint8Array =>

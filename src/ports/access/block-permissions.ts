@@ -5,11 +5,11 @@ export const RELAY_ELECTION = 'dure-outbox'
 
 export const publisherOf = (topic: string): readonly Permission[] => [
   rowsOf('+topic', topic, 'append'),
-  // The outbox of a topic that is kept in Kafka.
+  // For a topic kept in Kafka, a publisher appends to the topic's outbox in the store, from which events are relayed.
   rowsOf('+topic', `+${topic}`, 'append'),
-  // Idempotency keys and the schema.
+  // A publisher writes the topic's idempotency keys and its schema.
   rowsOf('+published', topic, 'write'),
-  // A publisher asks the leader to apply `keepMs`.
+  // A publisher writes this row to ask the cluster's leader to enforce the topic's retention time (`keepMs`).
   rowsOf('+retention', topic, 'write'),
 ]
 
@@ -19,8 +19,8 @@ export const consumerOf = (topic: string): readonly Permission[] => [
 ]
 
 /**
- * Returns the permissions of a role such as `reader:+saga/trip`: access to the block's rows under that name, and to the
- * rows of the other blocks that it is built on.
+ * Returns the permissions of a role for one building block, such as `reader:+saga/trip` for the saga `trip`. They cover
+ * the block's own rows, and the rows of the blocks that it uses internally, such as a saga's queue.
  */
 export function blockPermissions(space: string, name: string, access: Access): readonly Permission[] {
   return [rowsOf(space, name, access), ...(dependencies[space]?.(name, access) ?? [])]
@@ -30,13 +30,14 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   '+topic': (name, access) => ['+group', '+published'].map((space) => rowsOf(space, name, access)),
   '+outbox': (name, access) => [
     rowsOf('+topic', `+${name}`, access),
-    // The elected relay serves all topics, so a role for some of them must not make its user a candidate.
+    // Only a role for all outboxes may join the election of the outbox relay, because the elected process publishes all
+    // topics.
     ...(name === '*' ? [rowsOf('+election', RELAY_ELECTION, access)] : []),
   ],
   // Each version of a saga has an internal queue, such as `+trip:1`.
   '+saga': (name, access) => [rowsOf('+queue', `+${withSuffixes(name, ':')}`, access)],
   '+schedule': (name, access) => [rowsOf('+election', `schedule/${name}`, access)],
-  // An event store publishes to the topic of the same name.
+  // An event store also needs access to the topic of the same name, to which it publishes its events.
   '+stream': (name, access) =>
     access === 'write'
       ? [rowsOf('+topic', name, 'append'), rowsOf('+published', name, 'write'), ...consumerOf(name)]
@@ -47,14 +48,18 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   ],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
-  // Each shard is a replicated database, which reports its servers under its address.
+  // A sharded database also needs the status rows of all databases: each shard is a replicated database, and reports
+  // its servers in a row named after its address.
   '+shards': (name, access) => [
     rowsOf('+lock', `databases/${name}`, access),
     rowsOf('+database', '*', access),
   ],
 }
 
-/** A pattern for `name`, the separator, and anything after it. */
+/**
+ * Returns a name pattern that matches `name`, then the separator, then anything. A name that ends in `*` is returned as
+ * it is.
+ */
 const withSuffixes = (name: string, separator: string): string =>
   name.endsWith('*') ? name : `${name}${separator}*`
 

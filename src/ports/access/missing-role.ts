@@ -3,8 +3,8 @@ import { RELAY_ELECTION } from './block-permissions.ts'
 import type { Access } from './permission.ts'
 
 /**
- * Returns the documented role that grants this access to a key, for use in `forbidden` errors. Returns undefined if no
- * such role exists.
+ * Returns the name of the role that would grant this access to a key, so that a `forbidden` error can suggest it.
+ * Returns undefined if there is no such documented role.
  */
 export function missingRole(key: Uint8Array, access: Access): string | undefined {
   const [space = '', given = ''] = text(key).split('\0')
@@ -12,7 +12,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
   if (space === 'dure-holds') return 'participant'
   if (/^[a-z][a-z0-9-]*$/.test(space))
     return `${isWrite ? 'writer' : access === 'watch' ? 'watcher' : 'reader'}:${space}/*`
-  // A scan over all names starts at an empty name.
+  // An empty name in the key means a scan over all names, which needs the role for `*`.
   const name = given || '*'
   const block = (kind: string, of = name): string =>
     kind === '+saga' && of === 'dure-reserve' ? 'reserver' : `${isWrite ? 'writer' : 'reader'}:${kind}/${of}`

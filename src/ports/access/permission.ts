@@ -1,6 +1,6 @@
 import { compareBytes, prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
 
-/** `append` allows publishing events to a topic, and nothing else. */
+/** A kind of access to keys. `append` allows publishing events to a topic, and nothing else. */
 export type Access = 'append' | 'read' | 'watch' | 'write'
 
 const INCLUDED: Readonly<Record<Access, readonly Access[]>> = {
@@ -31,8 +31,8 @@ export function allows(permission: Permission, access: Access, from: Uint8Array,
 }
 
 /**
- * Grants access to the rows that a block stores under a name. A name that ends in `*` matches all names with that
- * prefix.
+ * Returns a permission for the rows of one named building block, such as the queue `mail` (`space` is then `+queue`). A
+ * name that ends in `*` matches all names with that prefix.
  */
 export function rowsOf(space: string, name: string, access: Access): Permission {
   if (name.endsWith('*')) return keysWithPrefix(`${space}\0${name.slice(0, -1)}`, access)

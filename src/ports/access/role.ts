@@ -64,7 +64,8 @@ export function rolesOf(names: readonly string[]): readonly Role[] {
       return []
     }
   })
-  // Outbox relays were configured with this pair of roles before `writer:+outbox/*` was enough.
+  // For compatibility, treat a user who has `publisher:*` and may join the outbox relay's election as also having
+  // `writer:+outbox/*`. Relays were configured with those two roles before that single role was enough.
   const election = utf8(`+election\0${RELAY_ELECTION}\0`)
   const isRelay =
     names.includes('publisher:*') &&
@@ -77,7 +78,8 @@ const ROLES =
 
 const aliases: Readonly<Record<string, readonly string[]>> = {
   reserver: ['writer:+saga/dure-reserve'],
-  // A participant also finishes the reservations of processes that died.
+  // A service that takes part in reservations also needs `reserver`, because it finishes the reservations of processes
+  // that died.
   participant: ['reserver', 'writer:dure-holds/*'],
 }
 
@@ -90,7 +92,8 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   consumer: consumerOf,
   worker: (queue) => [rowsOf('+queue', queue, 'write')],
   caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
-  // The role for the nodes of a linked cluster. They read this cluster's link row to check that both sides agree.
+  // The role with which another cluster's nodes replicate a keyspace into this one. They also read this cluster's
+  // settings for the link, to check that both sides agree.
   linker: (keyspace) =>
     /^[a-z][a-z0-9-]*$/.test(keyspace)
       ? [
@@ -115,7 +118,8 @@ const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
  * block stores under a name (`+saga/trip`).
  */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
-  // Index rows reveal the values of a whole keyspace, so a narrower pattern does not include them.
+  // Grant access to a keyspace's secondary index rows only with a pattern that covers the whole keyspace, because they
+  // reveal values from all of it.
   const indexRows = (prefix: string): Permission[] =>
     access === 'watch' ? [] : [keysWithPrefix(`${INDEX_KEYSPACE}\0${prefix}`, access)]
   if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...indexRows('')]
@@ -129,7 +133,8 @@ function keysOf(keys: string, access: Access): readonly Permission[] | undefined
 }
 
 /**
- * Key patterns cannot name these system rows, because they control what other users may do and where their data goes.
+ * Whether the keyspace holds system rows that a role's key pattern may not name, because those rows control what other
+ * users may do and where their data goes.
  */
 const isReserved = (space: string): boolean => RESERVED.includes(space)
 const RESERVED = [

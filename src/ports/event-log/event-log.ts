@@ -97,9 +97,9 @@ export interface ReadLogOptions {
   readonly to?: LogPosition | undefined
   readonly signal?: AbortSignal | undefined
   /**
-   * Called, and awaited, when the reader has passed offsets that hold no events and that no event's `nextOffset`
-   * covers. It receives the last of them. A reader that stores its position must advance it past them. Otherwise it
-   * gets `compacted` once the log deletes those offsets, although they held no events.
+   * Called, and awaited, when the reader has passed offsets that hold no events, such as Kafka's transaction markers,
+   * unless an event's `nextOffset` already skips them. It receives the last such offset. A reader that stores its
+   * position must advance it past that offset, or it will get `compacted` once the log deletes these empty offsets.
    */
   readonly onGap?: ((last: EventPlace) => unknown) | undefined
 }
@@ -123,7 +123,10 @@ export interface EventPlace {
 }
 
 export interface LogEvent extends NewEvent, EventPlace {
-  /** Where reading continues, if the offsets after this event hold no events, such as Kafka's transaction markers. */
+  /**
+   * The offset at which to continue reading. Set only if the offsets right after this event hold no events, such as
+   * Kafka's transaction markers.
+   */
   readonly nextOffset?: number
   /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
   readonly isKeyless?: true

@@ -10,7 +10,10 @@ const logLimits = {
   eventBytesMax: 1_000_000,
 } as const
 
-/** Kafka's rule, so that Dure can open the topics of other programs. Every log accepts these names. */
+/**
+ * Matches a valid topic name. This is Kafka's rule, so that Dure can open other programs' topics. Every event log
+ * accepts these names.
+ */
 const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 
 export function checkTopicName(name: string): void {

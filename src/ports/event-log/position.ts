@@ -11,7 +11,10 @@ export function positionFromText(text: string): LogPosition {
   refuseArgument(`the cursor is ${described(text)}`, "pass the cursor of an event, or 'start'")
 }
 
-/** A position that predates a partition is treated as being at offset 0 of that partition. */
+/**
+ * Combines two log positions partition by partition, using `pick`. A position from before a partition was added counts
+ * as offset 0 in that partition.
+ */
 function combine(left: LogPosition, right: LogPosition, pick: (...offsets: number[]) => number): LogPosition {
   const [longer, shorter] = left.length < right.length ? [right, left] : [left, right]
   return longer.map((offset, partition) => pick(offset, shorter[partition] ?? 0))

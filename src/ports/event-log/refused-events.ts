@@ -4,9 +4,12 @@ import type { EventPlace } from './event-log.ts'
 /** The location of an appended event, or the reason why the log refuses it permanently. */
 export type AppendOutcome = EventPlace | DureError
 
-/** A log whose appends are not atomic has refused some events permanently, and has appended all the others. */
+/**
+ * Thrown by an event log without atomic appends when it has permanently rejected some events and appended all the
+ * others.
+ */
 export class RefusedEventsError extends DureError {
-  /** One for each event, in the order of the call. */
+  /** The outcome of each event, in the order in which the events were passed to `append`. */
   readonly outcomes: readonly AppendOutcome[]
 
   constructor(outcomes: readonly AppendOutcome[]) {

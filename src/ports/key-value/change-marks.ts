@@ -1,15 +1,16 @@
 import { concatBytes, equalBytes, utf8 } from '../../foundation/bytes.ts'
 import { limits } from './limits.ts'
 
-// The rows that secondary indexes store for a keyspace, and the rule by which an engine marks foreign writes
-// (`Guarantees.changeTracking`). All of the rows are under `+index\0KEYSPACE\0`:
+// The rows that secondary indexes store for a keyspace, and the rule by which an engine marks a "foreign write": a
+// write that changes a row without updating its indexes (`Guarantees.changeTracking`). All of the rows are under
+// `+index\0KEYSPACE\0`:
 //
-//   defs         The index definitions. While this row exists, the keyspace is tracked.
-//   entry\0…     The index entries.
-//   row\0KEY     The entries of one row. A commit that writes it maintains the indexes itself.
-//   dirty\0KEY   A change mark: the row was written by a commit that did not maintain the indexes.
-//   dirty\0      A change mark for every row, written when a key is too long for its own mark.
-//   synced       Private to an engine with `syncChangeMarks`, and meaningless in any other store.
+//     defs         The index definitions. While this row exists, the keyspace is tracked (foreign writes are marked).
+//     entry\0…     The index entries.
+//     row\0KEY     The entries of one row. A commit that writes it maintains the indexes itself.
+//     dirty\0KEY   A change mark: the row was written by a commit that did not maintain the indexes.
+//     dirty\0      A change mark for every row, written when a key is too long for its own mark.
+//     synced       Private to an engine with `syncChangeMarks`, and meaningless in any other store.
 
 /** The keyspace that holds the index rows of all other keyspaces. */
 export const INDEX_KEYSPACE = '+index'
@@ -21,7 +22,7 @@ const rowPart = utf8('row\0')
 const markPart = utf8('dirty\0')
 const syncedPart = utf8('synced')
 const separator = new Uint8Array(1)
-/** The first byte of the names of Dure's own keyspaces, which are never tracked. */
+/** The first byte (`+`) of the names of Dure's internal keyspaces, which never have secondary indexes. */
 const RESERVED = 0x2b
 
 /** The keys of one keyspace's index rows. Each `key` argument is a row's key without the `KEYSPACE\0` prefix. */
@@ -33,7 +34,10 @@ export class IndexKeys {
   readonly definitions: Uint8Array
   readonly entryPrefix: Uint8Array
   readonly rowPrefix: Uint8Array
-  /** The key prefix of the change marks. The prefix alone is the key of the mark that covers all rows. */
+  /**
+   * The key prefix of the change marks, each of which says that one row must be reindexed. The prefix alone is the key
+   * of the mark that says that all rows must be.
+   */
   readonly markPrefix: Uint8Array
   readonly synced: Uint8Array
 
@@ -51,14 +55,20 @@ export class IndexKeys {
     return concatBytes([this.rowPrefix, key])
   }
 
-  /** The row's change mark, or the mark for every row if the key is too long to have its own. */
+  /**
+   * Returns the key of the mark that says that this row must be reindexed. If that key would be too long, returns the
+   * key of the mark for all rows.
+   */
   mark(key: Uint8Array): Uint8Array {
     const fits = this.markPrefix.length + key.length <= limits.keyBytesMax
     return fits ? concatBytes([this.markPrefix, key]) : this.markPrefix
   }
 }
 
-/** The length of the keyspace name that starts a store key, or 0 if that keyspace can never be tracked. */
+/**
+ * Returns the length of the keyspace name at the start of a store key, or 0 if the key cannot belong to a keyspace with
+ * secondary indexes.
+ */
 export const trackableNameBytes = (key: Uint8Array): number =>
   key[0] === RESERVED ? 0 : Math.max(0, key.indexOf(0))
 
@@ -75,22 +85,31 @@ function keyspaceOfPart(key: Uint8Array, part: Uint8Array): Uint8Array | undefin
   return name && equalBytes(key.subarray(indexStart.length + name.length + 1), part) ? name : undefined
 }
 
-/** For the key of a `defs` row, returns the name of the keyspace that it tracks. */
+/**
+ * For the key of a `defs` row, which holds a keyspace's index definitions, returns that keyspace's name. Otherwise
+ * undefined.
+ */
 export const keyspaceTrackedBy = (key: Uint8Array): Uint8Array | undefined =>
   keyspaceOfPart(key, definitionsPart)
 
-/** Whether this is the key of a `synced` row, which must not be restored or copied into another store. */
+/**
+ * Whether this is the key of a `synced` row, which records up to which revision an engine has looked for unindexed
+ * writes. It is meaningless in another store, so it must not be restored or copied.
+ */
 export const isSyncedKey = (key: Uint8Array): boolean => keyspaceOfPart(key, syncedPart) !== undefined
 
-/** The change mark for a store key whose `trackableNameBytes` is not 0. */
+/**
+ * Returns the key of the mark that says that the row at this store key must be reindexed. `trackableNameBytes(key)`
+ * must not be 0.
+ */
 export function markOf(key: Uint8Array): Uint8Array {
   const nameBytes = trackableNameBytes(key)
   return new IndexKeys(key.subarray(0, nameBytes)).mark(key.subarray(nameBytes + 1))
 }
 
 /**
- * Whether a commit that changes `key` accounts for the change itself, by an operation on the key's `row\0KEY` or on its
- * mark. Otherwise the write is foreign, and the engine must mark it.
+ * Whether a commit that changes `key` also keeps its secondary indexes correct, by writing the key's index record
+ * (`row\0KEY`) or its change mark. If not, the engine must write the change mark, so that the row gets reindexed.
  */
 export function isAccountedFor(
   keys: IndexKeys,

@@ -8,19 +8,24 @@ import { validateClaim } from './validation.ts'
 import { absent, type Version } from './version.ts'
 
 const TIMEOUT_MS = 5_000
-/** Each row takes two operations. etcd needs one more operation to deduplicate the commit. */
+/**
+ * The maximum number of rows that an emulated claim moves in one commit. Each row takes two operations, a delete and a
+ * put, and etcd needs one more operation to deduplicate the commit.
+ */
 const ROWS_MAX = limits.commitOperationsMax / 2 - 1
 /** Lower bound on the page size, so that a run of skipped rows does not cost one request per row. */
 const PAGE_ROWS_MIN = 16
 /**
- * A backoff lasts up to this many times the duration of the attempt, which leaves room for a dozen competitors at any
- * latency. It does not grow with further losses, because that would favour the newest claims.
+ * After losing its rows to a competing claim, a claim backs off for up to this many times the duration of its attempt.
+ * That leaves room for a dozen competitors at any latency. The backoff does not grow with further conflicts, because
+ * that would favour the newest claims.
  */
 const BACKOFF_ATTEMPTS = 32
 const BACKOFF_MS_MAX = 500
 /**
- * A claim that has lost all its rows this often reads `READ_AHEAD` times as many as it needs. After its next conflict it
- * can then commit again at once, while its competitors still have to read. This keeps it from starving.
+ * After a claim has lost all its rows to competing claims this many times, it reads `READ_AHEAD` times as many rows as
+ * it needs. After its next conflict it can then commit spare rows at once, while its competitors still have to read.
+ * This keeps it from starving.
  */
 const LOSSES_BEFORE_READ_AHEAD = 2
 const READ_AHEAD = 4
@@ -34,10 +39,10 @@ export interface ClaimRuntime {
 
 type Store = Pick<KeyValueStore, 'range' | 'commit' | 'getMany'>
 
-/** The rows that one selection could move, in order. */
+/** The rows that were read for one selection of a claim, in the order in which they may be claimed. */
 interface Candidates {
   readonly rows: readonly (StoredRow & { readonly source: ClaimSource })[]
-  /** Whether the sources had no further rows. */
+  /** Whether `rows` has all claimable rows of the selection's key ranges, because the read reached their end. */
   readonly isComplete: boolean
 }
 
@@ -107,7 +112,7 @@ function optionsUntilDeadline(
   }
 }
 
-/** Reads the first `count` rows of a source that the request can move. */
+/** Reads the first `count` claimable rows of one source, which is a key range that the claim takes rows from. */
 async function read(
   store: Store,
   request: ClaimRequest,
@@ -120,7 +125,8 @@ async function read(
   const pageSize = Math.max(count, PAGE_ROWS_MIN)
   for await (const row of store.range(rangeOfSource(source), { ...nextOptions(), pageSize })) {
     if (!isClaimable(row, source, request)) {
-      // The scan applies its timeout to each page, so a long run of skipped rows could outlast the deadline.
+      // Call `nextOptions` only because it throws once the deadline has passed. The scan applies its timeout to each
+      // page, so a long run of skipped rows could otherwise outlast the deadline.
       nextOptions()
       continue
     }
@@ -131,14 +137,20 @@ async function read(
   return { rows, isComplete: true }
 }
 
-/** Concatenates the sources up to the first incomplete one, whose unread rows come before those of later sources. */
+/**
+ * Concatenates the rows read from each source of a selection, and stops after the first source that was not read to its
+ * end. Its unread rows must be claimed before those of later sources.
+ */
 function joined(sources: readonly Candidates[]): Candidates {
   const last = sources.findIndex(({ isComplete }) => !isComplete)
   const usable = last === -1 ? sources : sources.slice(0, last + 1)
   return { rows: usable.flatMap(({ rows }) => rows), isComplete: last === -1 }
 }
 
-/** Checks the comparisons of a claim that has nothing to move, without a write if the store can read them together. */
+/**
+ * Completes a claim that found no rows. Its comparisons must still be checked: with `getMany` if the store has it,
+ * which avoids a write, and otherwise with an empty commit.
+ */
 async function claimNothing(store: Store, request: ClaimRequest, options: CallOptions): Promise<ClaimResult> {
   const { comparisons = [], selections } = request
   const keys = comparisons.map(({ key }) => key)
@@ -187,7 +199,10 @@ async function move(
   }
 }
 
-/** The rows that no longer exist. Undefined if there are none, or if a row was rewritten and so must be read again. */
+/**
+ * Returns the rows that another client has taken since they were read, which are those that no longer exist. Returns
+ * undefined if there are none, or if a row was rewritten; the caller must then read the rows again.
+ */
 function takenRows(rows: readonly StoredRow[], found: readonly Version[]): Set<StoredRow> | undefined {
   const taken = new Set<StoredRow>()
   for (const [i, row] of rows.entries()) {
@@ -218,7 +233,10 @@ function choose({ selections }: ClaimRequest, candidates: readonly Candidates[])
   return candidates.map(({ rows }, i) => rows.slice(0, counts[i]))
 }
 
-/** Resolves early at the deadline or when the signal aborts. The next request then throws. */
+/**
+ * Sleeps for `delayMs`, but resolves early at the call's deadline or when its signal aborts. It never throws; the
+ * claim's next request does.
+ */
 function pause(runtime: ClaimRuntime, delayMs: number, { signal, timeoutMs }: CallOptions): Promise<void> {
   if (signal?.aborted) return Promise.resolve()
   return new Promise((resolve) => {
@@ -239,7 +257,10 @@ export function rangeOfSource({ prefix, from, to }: ClaimSource): KeyRange {
   }
 }
 
-/** False if the row has the skip marker, or if its new key or value would exceed the limits. */
+/**
+ * Whether a claim may take this row. It may not if the value contains the request's `skipMarker`, or if the row's new
+ * key or value would exceed the size limits.
+ */
 export function isClaimable(
   { key, value }: StoredRow,
   { prefix, into }: ClaimSource,

@@ -3,9 +3,15 @@ import type { Version } from './version.ts'
 
 /** The argument of `KeyValueStore.claim`. */
 export interface ClaimRequest {
-  /** If one of them fails, nothing is moved. At most `limits.claimComparisonsMax`. */
+  /**
+   * Conditions on the versions of other keys. If one fails, no row is moved. At most `limits.claimComparisonsMax` are
+   * allowed.
+   */
   readonly comparisons?: readonly Comparison[]
-  /** Applied in order, in one commit. Together they have at most `limits.commitOperationsMax` sources. */
+  /**
+   * The sets of rows to move. They are applied in order, in one commit, and may have at most
+   * `limits.commitOperationsMax` sources in total.
+   */
   readonly selections: readonly Selection[]
   /** Written in front of the value of each moved row, to identify its owner. At most `limits.claimLabelBytesMax` bytes. */
   readonly label: Uint8Array
@@ -21,17 +27,17 @@ export interface Selection {
 }
 
 /**
- * The rows with the key `prefix + suffix`, where `from` <= suffix < `to`. Each selected row moves to `into + suffix`,
- * replaces any row with that key, and loses its lease or time to live.
+ * A key range that a claim takes rows from: the rows with the key `prefix + suffix`, where `from` <= suffix < `to`.
+ * Each selected row moves to `into + suffix`, replaces any row with that key, and loses its lease or time to live.
  *
- * The sources of a request must not overlap. Any two different `prefix` or `into` values must not begin with one another,
- * no `into` may equal a `prefix`, and sources have the same `into` only if they have the same `prefix`. So a request
- * writes no key twice.
+ * The sources of a request must not overlap. Any two different `prefix` or `into` values must not begin with one
+ * another, no `into` may equal a `prefix`, and sources have the same `into` only if they have the same `prefix`. So a
+ * request writes no key twice.
  */
 export interface ClaimSource {
   readonly prefix: Uint8Array
   readonly from: Uint8Array
-  /** By default the source extends to the end of the prefix. */
+  /** The exclusive upper bound of the key suffix. By default, all keys with the prefix from `from` on are included. */
   readonly to?: Uint8Array | undefined
   readonly into: Uint8Array
 }
@@ -45,8 +51,8 @@ export interface ClaimedRow {
 export interface Selected {
   readonly rows: readonly ClaimedRow[]
   /**
-   * False only if the selection has left no row that it could have moved. A store may move fewer rows than `limit`, but
-   * a request moves at least one if there is one.
+   * False only if no claimable row is left in the selection's ranges. A store may move fewer rows than `limit`, but a
+   * request always moves at least one row if any is claimable.
    */
   readonly mayHaveMore: boolean
 }

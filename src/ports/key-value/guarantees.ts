@@ -23,9 +23,9 @@ export interface Guarantees {
   /** Whether a keyspace can be split into partitions with separate leaders (default false). */
   readonly partitions?: boolean
   /**
-   * Whether the engine marks foreign writes for secondary indexes (default false). A keyspace is tracked while the row
-   * `+index\0KEYSPACE\0defs` exists. A commit that changes one of its rows without maintaining the indexes also writes a
-   * change mark for that row, whichever client sent the commit. Expiry marks nothing.
+   * Whether the engine marks rows that are written without updating their secondary indexes, so that they get reindexed
+   * (default false). This applies to a keyspace while the row `+index\0KEYSPACE\0defs` exists. The mark is written in
+   * the same commit as the row, whichever client sent it. Rows that expire are not marked.
    */
   readonly changeTracking?: boolean
 }

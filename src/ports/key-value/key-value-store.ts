@@ -136,8 +136,9 @@ export interface KeyValueStore extends AsyncDisposable {
   claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
 
   /**
-   * For a store without `guarantees.changeTracking`: writes the change marks of a keyspace that has secondary indexes.
-   * Index reads call it before they read the marks. Only etcd implements this method.
+   * Finds the rows of a keyspace that were written without updating its secondary indexes, and writes a change mark for
+   * each, so that it gets reindexed. Only a store without `guarantees.changeTracking` needs this. Index reads call it
+   * before they read the marks. Only etcd implements this method.
    *
    * Guarantee: when it resolves, every row whose last put preceded the call, followed the creation of the first index,
    * and did not maintain the indexes has been marked. Deleted rows are not marked.
@@ -216,8 +217,9 @@ export interface WriteOptions extends SessionOptions {
    */
   readonly acknowledge?: number | undefined
   /**
-   * For a keyspace with siblings: the entry that `get` returned for this key. The write replaces the values in that
-   * entry, and any other values remain as siblings. By default the write replaces all values that the node knows of.
+   * For a keyspace that keeps concurrently written values as siblings: the entry that `get` returned for this key. The
+   * write replaces the values in that entry, and any other values remain as siblings. By default the write replaces all
+   * values that the node knows of.
    */
   readonly replaces?: { readonly context?: string }
 }
@@ -275,7 +277,10 @@ export type Stored =
       readonly version: Version
       /** All values of the key, if concurrent writes left more than one. `value` is one of them. */
       readonly siblings?: readonly Uint8Array[]
-      /** For a keyspace with siblings: identifies the values that were read. `replaces` uses it. */
+      /**
+       * In a keyspace that keeps concurrently written values as siblings, identifies the values that this read
+       * returned. A write uses it through the option `replaces`, to replace exactly those values.
+       */
       readonly context?: string
     }
   | {

@@ -4,8 +4,8 @@ import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 export interface KeyspaceRemovalRequest {
   readonly keyspace: string
   /**
-   * `check` changes nothing. `delete` starts to delete a keyspace that was created with settings, and `clear` starts to
-   * empty a leaderless one. The nodes then finish the work without the caller.
+   * `check` only asks for the status. `delete` starts to delete a keyspace that was created with settings, and `clear`
+   * starts to empty a leaderless one. The nodes then finish the work without the caller.
    */
   readonly action: 'check' | 'clear' | 'delete'
   /** For `clear` and `delete`: the version of the keyspace's settings. Nothing starts if they have changed. */
@@ -26,16 +26,25 @@ export interface KeyspaceRemovalStatus {
 export interface RemovalRecord {
   readonly action: 'clear' | 'delete'
   readonly copy: 'quorum' | 'primary' | 'consensus'
-  /** While `closing`, requests in flight end. While `erasing`, each node removes its data. */
+  /**
+   * The stage of the removal. In `closing`, the nodes wait for the keyspace's requests in flight to end. In `erasing`,
+   * each node removes its data.
+   */
   readonly stage: 'closing' | 'erasing'
-  /** While `erasing`: the Raft groups that stored the keyspace. */
+  /** The Raft groups that stored the keyspace, and whose data must be removed. Used only in the stage `erasing`. */
   readonly groups: readonly number[]
 }
 
-/** Takes the place of the keyspace name in a removal request. It is not a valid keyspace name. */
+/**
+ * A reserved name that is sent instead of a keyspace name to mark a request as being about keyspace removal. It is not
+ * a valid keyspace name.
+ */
 export const REMOVAL_NAME = '+removal'
 
-/** The records are stored among the keyspace settings, which every user may read and only administrators may write. */
+/**
+ * The key prefix of the removal records. They are stored among the keyspace settings, which every user may read and
+ * only administrators may write.
+ */
 const SPACE = `+keyspace\0${REMOVAL_NAME}\0`
 
 export const removalKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
@@ -53,7 +62,8 @@ export function decodeRemoval(bytes: Uint8Array): RemovalRecord | undefined {
       ? found
       : undefined
   } catch {
-    // An administrator can write arbitrary bytes to the row, which must not stop the nodes.
+    // Treat a malformed row as no record. An administrator can write arbitrary bytes to it, which must not stop the
+    // nodes.
     return undefined
   }
 }

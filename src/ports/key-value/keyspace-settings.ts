@@ -25,7 +25,7 @@ export interface KeyspaceSettings {
 
 export type ValueType = 'counter' | 'set'
 
-/** Appended to the error for an update in any other kind of keyspace. */
+/** The advice in the error message when `update` is called on a keyspace that does not hold counters or sets. */
 export const UPDATE_ADVICE = 'update, add and take are for keyspaces created with type counter or set'
 
 /** Key prefix of the rows that store keyspace settings. It is not a valid keyspace name. */

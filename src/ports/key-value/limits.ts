@@ -21,11 +21,14 @@ export const limits = {
   commitBytesMax: 2 << 20,
   /** Maximum number of rows that one `claim` moves. */
   claimRowsMax: 1_000,
-  /** A `claim` selects no further row once the values of its rows have this size. */
+  /** A `claim` stops selecting rows once the values of the selected rows total this many bytes. */
   claimBytesMax: 512 << 10,
   /** Maximum size of the label of a `claim`, and of its `skipMarker`. */
   claimLabelBytesMax: 256,
-  /** Half of what a commit allows, because an emulated `claim` also compares each row that it moves. */
+  /**
+   * Maximum number of comparisons in one `claim`. It is half of what a commit allows, because an emulated `claim` also
+   * needs a comparison for each row that it moves.
+   */
   claimComparisonsMax: 64,
   idempotencyKeyCharactersMax: 128,
   /** Bounds on the time to live of leases and values. */
@@ -96,7 +99,10 @@ export function checkComparedRows(count: number): void {
   }
 }
 
-/** Accepts the empty string, which means that the request has no idempotency key. */
+/**
+ * Throws `invalid` if an idempotency key is not valid. The empty string is accepted, and means that the request has
+ * none.
+ */
 export function checkIdempotencyKey(key: string): void {
   if (key.length > limits.idempotencyKeyCharactersMax) {
     const advice = `at most ${limits.idempotencyKeyCharactersMax} are allowed`
@@ -138,7 +144,7 @@ export class DistinctKeys {
     const { start, end, isAppend } = slice
     for (let i = 0; i < this.#slices.length; i++) {
       const other = this.#slices[i]!
-      // Two appends never conflict, because each is assigned its own number.
+      // Two appends never write the same key, because each gets its own sequence number.
       if (isAppend && other.isAppend) continue
       if (isAppend || other.isAppend) {
         if (isAppend ? !isNumbered(other, slice) : !isNumbered(slice, other)) continue

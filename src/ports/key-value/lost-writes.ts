@@ -7,7 +7,7 @@ export interface LostWrites {
   readonly isComplete: boolean
   /** A sample of the lost writes. A null value is a deletion. */
   readonly writes: readonly { readonly key: string; readonly value: string | null }[]
-  /** Describes what is missing, if a recovery left the keyspace incomplete. */
+  /** If a recovery left the keyspace incomplete, a description of the data that is missing. */
   readonly recovery?: string
 }
 
@@ -15,8 +15,8 @@ export interface LostWrites {
 const SPACE = '+lost\0'
 
 /**
- * Returns the key of the record that `node` wrote in `epoch`, or without an epoch the prefix of all records of the
- * keyspace.
+ * Returns the key of the record in which `node` reported lost writes during `epoch` (the term of one primary). Without
+ * an epoch, returns the key prefix of all such records of the keyspace.
  */
 export const lostKey = (keyspace: string, epoch?: number, node?: number): Uint8Array =>
   utf8(`${SPACE}${keyspace}\0${epoch === undefined ? '' : `${epoch}.${node}`}`)

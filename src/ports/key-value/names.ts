@@ -45,7 +45,10 @@ export const writeNames: Names<WriteOptions> = {
   ...sessionNames,
 }
 export const putNames: Names<PutOptions> = { ...expiry, ...writeNames }
-/** If a plain write silently ignored `holding`, it would be applied even after the lock was lost. */
+/**
+ * The advice given when a plain write is passed the option `holding`. The option must be rejected: if it were ignored,
+ * the write would be applied even after the lock was lost.
+ */
 const HOLDING =
   'only a transaction can be fenced by a lock or leadership; use dure.transact((tx) => tx.put(…), { holding })'
 export const notInWrites: Misplaced = {
@@ -55,7 +58,10 @@ export const notInWrites: Misplaced = {
   ifMatch: { meant: 'ifVersion' },
   idempotency: { meant: 'idempotencyKey' },
 }
-/** Changes, watches and errors expose a `cursor` property, but the option that resumes from it is `from`. */
+/**
+ * Catches the mistake of passing `cursor` to a watch. Changes, watches and errors expose a `cursor` property, but the
+ * option that resumes from it is `from`.
+ */
 export const notInWatches: Misplaced = { cursor: { meant: 'from' } }
 
 export const transactionNames: Names<Transaction> = {
@@ -82,7 +88,10 @@ export const notInCommitOptions: Misplaced = {
 
 export const comparisonNames: Names<Comparison> = { key: true, version: true }
 export const rangeComparisonNames: Names<RangeComparison> = { rows: true, ...boundNames }
-/** Includes `version`, so that a row that was read can be spread into an operation. */
+/**
+ * The properties allowed in a put operation. They include `version`, so that a row that was read can be spread into
+ * one.
+ */
 export const putOperationNames: Names<Extract<Operation, { kind: 'put' }>> & { readonly version: true } = {
   kind: true,
   key: true,

@@ -9,9 +9,11 @@ export interface KeyspaceLoss {
   readonly keyspace: string
   readonly kind: 'quorum' | 'counter' | 'set' | 'primary' | 'split'
   /**
+   * How much of the keyspace's data may be lost:
    * - `all`: the node had the only replica, and the keyspace starts empty.
-   * - `some-keys`: the node had the only replica of its share of the keys, or a partition has lost its majority with it.
-   * - `recent-writes`: other replicas exist, but may lack writes that they did not have to acknowledge.
+   * - `some-keys`: the node had the only replica of its share of the keys, or its removal cost a partition its
+   *   majority.
+   * - `recent-writes`: other replicas exist, but may lack writes that were acknowledged without them.
    */
   readonly extent: 'all' | 'some-keys' | 'recent-writes'
 }
@@ -26,26 +28,35 @@ export interface WeakenedKeyspace {
 /** The effect of a member's removal on the keyspaces. */
 export interface Removal {
   /**
-   * Empty after a complete handover. Null if unknown, because an older version of Dure removed the node or many other
-   * removals have happened since.
+   * The keyspaces that may have lost data; empty if the node handed all its data over first. Null if unknown, because
+   * an older version of Dure removed the node or many other removals have happened since.
    */
   readonly lost: readonly KeyspaceLoss[] | null
   readonly weakened: readonly WeakenedKeyspace[]
 }
 
-/** The progress of a drain, for leaderless and primary keyspaces. */
+/**
+ * The progress of moving a node's replicas to other nodes before it is removed. It covers leaderless and primary-backup
+ * keyspaces.
+ */
 export interface Drain {
-  /** Keyspaces that are still being handed over. The drain is complete when there are none. */
+  /** The keyspaces whose data is still being moved off the node. The drain is complete when there are none. */
   readonly moving: readonly string[]
-  /** Keyspaces that cannot be handed over now. Other nodes have all of their acknowledged writes. */
+  /** The keyspaces that cannot be moved off the node now. Other nodes already have all of their acknowledged writes. */
   readonly kept: readonly string[]
   readonly weakened: readonly WeakenedKeyspace[]
 }
 
-/** Replaces the keyspace name in requests about node removal. It is not a valid keyspace name. */
+/**
+ * A reserved name that is sent instead of a keyspace name to mark a request as being about node removal. It is not a
+ * valid keyspace name.
+ */
 export const DEPARTURES_NAME = '+departures'
 
-/** Part of the message of the retryable error that a removal returns during the handover. The CLI matches on it. */
+/**
+ * Part of the message of the retryable error that removing a node returns while its data is still being moved to other
+ * nodes. The CLI matches on this text.
+ */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 
 export const kindOf = (settings: ReplicatedSettings): KeyspaceLoss['kind'] =>

@@ -17,7 +17,10 @@ export interface PrimarySettings {
 
 export type Acknowledge = number | 'all'
 
-/** The current replica placement of a primary keyspace. It is stored as a row that every node follows. */
+/**
+ * Records which nodes hold the replicas of a primary-backup keyspace, and which is the primary. It is stored as a row
+ * that every node reads and acts on.
+ */
 export interface PrimaryPlacement {
   /** Identifies the cluster that holds the replicas. A restored cluster starts a new history. */
   readonly history: number
@@ -37,7 +40,10 @@ export interface PrimaryPlacement {
    * primary did not have.
    */
   readonly beginnings: readonly { readonly epoch: number; readonly index: number; readonly after: number }[]
-  /** The group is meant to start empty. Earlier releases do not set this, and may have left the keyspace's keys in an older group. */
+  /**
+   * Set if this replication group is known to start empty. Earlier releases do not set it, and may have left the
+   * keyspace's data in an older group, which the nodes then look for.
+   */
   readonly hasNoPredecessor?: true
 }
 

@@ -6,7 +6,8 @@ import { refuseArgument } from './limits.ts'
 const RECENT_MAX = 8
 const FILTER_BYTES = 32
 
-// Token layout: checksum, format, flags, folded version, Bloom filter, then the hash and version of each recent key.
+// The format version of a session token. The token holds: a checksum, this number, flags, the highest version among
+// older writes, a Bloom filter of their keys, and then the hash and version of each recently written key.
 const FORMAT = 1
 const [FORMAT_AT, FLAGS_AT, FOLDED_AT, FILTER_AT] = [4, 5, 6, 14]
 const RECENT_AT = FILTER_AT + FILTER_BYTES
@@ -58,7 +59,10 @@ export class OwnWrites implements ReadSession {
     return bytes.toString('base64url')
   }
 
-  /** True once a transaction has written keys whose versions the session does not know. */
+  /**
+   * Whether the session's reads must go to the leader. That is so once it has run a transaction, because it does not
+   * know the versions that the transaction wrote.
+   */
   get needsLeader(): boolean {
     return this.#needsLeader
   }

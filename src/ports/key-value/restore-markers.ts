@@ -1,15 +1,15 @@
 import { utf8 } from '../../foundation/bytes.ts'
 
 // Marker rows that keep a restored cluster from interfering with the external systems that the original cluster uses. A
-// restore writes them, and blocks read them.
+// restore writes them, and the code that talks to those systems reads them.
 
 export const LINKS = '+link\0'
 
 export interface LinkPause {
   readonly by: 'operator' | 'restore'
   /**
-   * The addresses of the other cluster. A paused link has an empty address list of its own, which also stops older
-   * releases that do not support pausing.
+   * The other cluster's addresses, saved here while replication to it is paused. The link's own address list is emptied
+   * meanwhile, which also stops older releases that do not support pausing.
    */
   readonly addresses: readonly string[]
 }
@@ -24,7 +24,10 @@ export function pausedLink<Link extends Pausable>(link: Link, by: LinkPause['by'
   return { ...link, addresses: [], paused: { by, addresses: (link.paused ?? link).addresses } }
 }
 
-/** While this row exists, no outbox relay publishes. It cannot collide with a topic, whose name is never empty. */
+/**
+ * The key of the row that pauses all outbox relays: while it exists, none publishes. It cannot collide with a topic's
+ * outbox rows, because a topic's name is never empty.
+ */
 export const outboxPauseKey: Uint8Array = utf8('+outbox\0')
 
 /** Key of the row that holds the ID prefix of this store's two-phase transactions. */

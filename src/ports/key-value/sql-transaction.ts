@@ -17,29 +17,41 @@ export interface SqlCallOptions extends CallOptions {
   readonly tx?: SqlTransaction | undefined
 }
 
-/** A commit whose result no caller sees. Its operations cannot use leases. */
+/**
+ * A commit that is attached to an SQL transaction and applied after that transaction commits, so no caller sees its
+ * result. Its operations cannot use leases.
+ */
 export type StagedCommit = Pick<Transaction, 'comparisons' | 'operations'>
 
 /** The writes that `SqlStaging.stage` attaches to an SQL transaction. */
 export interface StagedCommits {
-  /** Applied in order if the SQL transaction commits. One whose comparisons fail at that time is skipped. */
+  /**
+   * Commits that are applied in order if the SQL transaction commits. One whose comparisons fail at that time is
+   * skipped.
+   */
   readonly commits: readonly StagedCommit[]
-  /** Applied atomically with the SQL transaction's COMMIT, which fails if a comparison fails at that time. */
+  /**
+   * A commit that is applied atomically with the SQL transaction's COMMIT. If one of its comparisons fails at that
+   * time, the COMMIT fails.
+   */
   readonly fence?: StagedCommit | undefined
 }
 
-/** An optional capability of stores that declare `guarantees.sqlTransactions`. Without it, the blocks use `commit`. */
+/**
+ * An optional capability of stores that declare `guarantees.sqlTransactions`: writing in an SQL transaction without
+ * blocking other writers. On a store without it, callers fall back to `commit`.
+ */
 export interface SqlStaging {
   /**
    * Attaches writes to an open SQL transaction, without blocking other writers while it stays open. Returns false, and
-   * attaches nothing, if a comparison of the fence fails already.
+   * attaches nothing, if a comparison of `staged.fence` already fails.
    *
    * Guarantee: every write and every strong read that starts after the SQL transaction has committed sees the writes.
    */
   stage?(staged: StagedCommits, options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
 }
 
-/** The store as seen by code that joins SQL transactions. */
+/** Casts a store so that its optional `stage` method can be called. */
 export const stagingOf = (store: KeyValueStore): SqlStaging => store as SqlStaging
 
 /** An optional capability of stores whose writes can be blocked by an open SQL transaction. */

@@ -6,7 +6,7 @@ export type StoreRecord = SequenceRecord | RowRecord
 export interface SequenceRecord {
   readonly kind: 'sequence'
   readonly key: Uint8Array
-  /** The last number that an append was given. */
+  /** The last sequence number that was assigned to an append under this key. */
   readonly last: number
 }
 
@@ -15,31 +15,31 @@ export interface RowRecord {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly version: Version
-  /** The time that was left when the snapshot was taken. */
+  /** The row's remaining time to live when the snapshot was taken; undefined if it does not expire. */
   readonly ttlMs: number | undefined
 }
 
-/** A store at one moment, without the rows on leases. */
+/** A consistent snapshot of a store's data for copying. It omits the rows that are attached to leases. */
 export interface RecordSnapshot {
   /** An upper bound of every version and fencing token that the store has issued. */
   readonly counter: number
-  /** Describes the signs of running programs, such as live leases. */
+  /** Descriptions of the signs that programs are still using the store, such as live leases. */
   readonly activity: readonly string[]
-  /** Describes what the store holds besides its records. */
+  /** Descriptions of the data that the store holds but `records` omits, and that a copy therefore leaves behind. */
   readonly leftBehind: readonly string[]
   /** All sequences, then all rows, each in key order. Every call yields the same records. */
   records(): AsyncIterable<readonly StoreRecord[]>
 }
 
 export interface RecordSource {
-  /** Ends the previous snapshot. */
+  /** Takes a new snapshot of the store. The previous snapshot can no longer be read. */
   snapshot(): Promise<RecordSnapshot>
   close(): Promise<void>
 }
 
 /**
- * The `leftBehind` entry for idempotency records. They are not copied because each engine fingerprints requests in its
- * own way, so no other engine could match them.
+ * Describes the idempotency records that a copy of the store leaves behind, for `RecordSnapshot.leftBehind`. They are
+ * not copied because each engine fingerprints requests in its own way, so no other engine could match them.
  */
 export const idempotencyRecordsLeft = (count: number): string[] =>
   count === 0

@@ -15,12 +15,18 @@ import type { TestDure } from './test-dure.ts'
 import { checkDuration, type VirtualTimeOptions } from './test-world.ts'
 
 const DEFAULTS = { pairs: 20, settleMs: 120_000, timeoutMs: 365 * 86_400_000 } as const
-/** Each boundary costs several runs, so the time grows with the square of this. */
+/**
+ * The maximum number of writes in the run without faults. The scenario is rerun several times for each write, so the
+ * test's duration grows with the square of their number.
+ */
 const WRITES_MAX = 1_000
-/** Recovery may need this many times the writes of the run without faults. */
+/**
+ * A run with faults may make this many times the writes of the run without faults, plus `WRITES_MAX`, to allow for
+ * recovery.
+ */
 const RECOVERY_FACTOR = 10
 
-/** One process, or several by their names. */
+/** The application under test: the start function of one process, or those of several processes by name. */
 export type AppProcesses<World> = AppProcess<World> | Readonly<Record<string, AppProcess<World>>>
 
 export interface CrashTest<World, Result> extends VirtualTimeOptions {
@@ -28,15 +34,23 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly setup?: () => World | Promise<World>
   /** Starts the workers of a process. Faults apply only to this code. It is called again after each crash. */
   readonly app: AppProcesses<World>
-  /** A second version of `app`, which is deployed at each boundary in a run of its own. */
+  /**
+   * A second version of `app`. For each write of the application, one run deploys this version right after that write.
+   */
   readonly deploy?: AppProcesses<World>
   /** Acts as the user: starts the work, and may wait for it. Virtual time advances automatically. */
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
-  /** Throws, or returns false, if the outcome is wrong. It gets what `run` returned, `settleMs` after that and after the last fault. */
+  /**
+   * Checks the outcome, and throws or returns false if it is wrong. It receives the result of `run`, and is called
+   * `settleMs` after `run` has returned and the last fault is over.
+   */
   readonly check: (dure: TestDure, world: World, result: Result) => unknown
-  /** The kinds of faults (default: all). */
+  /** The kinds of faults to inject (default: all). */
   readonly faults?: readonly CrashFault[]
-  /** The number of runs with two faults, sampled by `seed` (default 20). */
+  /**
+   * The number of additional runs that inject two faults instead of one (default 20). `seed` determines which pairs are
+   * chosen.
+   */
   readonly pairs?: number
   /** Virtual time that passes before `check`, for retries and takeovers (default two minutes). */
   readonly settleMs?: number
@@ -86,7 +100,10 @@ export async function crashTest<World = undefined, Result = unknown>(
     )
   const writesMax = WRITES_MAX + RECOVERY_FACTOR * baseline.shapes.length
   let runs = 1
-  /** Repeats an earlier run, and adds one fault at a boundary after its own. */
+  /**
+   * Reruns the scenario with the faults of an earlier run, plus one more fault at a later write. `number` selects that
+   * fault.
+   */
   const extend = async (earlier: Run, number: number): Promise<Run> => {
     const fault =
       faultByNumber(earlier.record.boundaries, number) ??
@@ -133,7 +150,7 @@ export async function crashTest<World = undefined, Result = unknown>(
 
 interface Run {
   readonly faults: readonly PlannedFault[]
-  /** The value of `only` that replays it. */
+  /** The numbers of the run's faults. Passing them as the option `only` replays the run. */
   readonly numbers: readonly number[]
   readonly record: RunRecord
 }

@@ -2,14 +2,22 @@ import { text } from '../../foundation/bytes.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
 import type { Write } from './process-store.ts'
 
-/** A write or a handler, in the application's terms. */
+/**
+ * A description of a write or a handler for the test's report, in terms of jobs, events and steps instead of store
+ * keys.
+ */
 export interface Described {
   readonly text: string
-  /** The description without ids, which may differ between runs. */
+  /**
+   * The description with ids left out. Ids may differ between runs, so this is used to compare the writes of two runs.
+   */
   readonly shape: string
 }
 
-/** Returns undefined for a write that is only bookkeeping of a process, and so is not a boundary. */
+/**
+ * Describes a write for the test's report. Returns undefined for a write that only maintains a process's session rows;
+ * no fault is injected at such a write.
+ */
 export function describeWrite(write: Write): Described | undefined {
   const rows = write.map(({ kind, key }) => ({ kind, parts: text(key).split('\0') }))
   const phrases = rows.flatMap(({ kind, parts }) => phraseOf(kind, parts) ?? [])
@@ -25,7 +33,10 @@ export function describeWrite(write: Write): Described | undefined {
   return { text: joined('text'), shape: joined('shape') }
 }
 
-/** The internal queue of a saga has a name such as `+trip:1`. */
+/**
+ * Returns the name that the application knows a queue or saga by. For a saga's internal queue, `+trip:1`, that is
+ * `trip`.
+ */
 const blockName = (name: string): string => name.replace(/^\+|:\w+$/g, '')
 
 const same = (phrase: string): Described => ({ text: phrase, shape: phrase })

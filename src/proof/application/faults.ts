@@ -18,12 +18,12 @@ export const FAULTS: readonly CrashFault[] = [
   'deploy',
 ]
 
-/** A write of the application that changed the store. */
+/** A point at which a crash test can inject a fault: a write of the application that changed the store. */
 export interface Boundary {
   /** The write's index among all writes of the run, including those that changed nothing. */
   readonly index: number
   readonly write: Described
-  /** The handler that has returned since the previous boundary of this process. */
+  /** The name of the handler that returned between this process's previous write and this one, if any. */
   readonly after: string | undefined
 }
 

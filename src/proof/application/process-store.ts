@@ -9,14 +9,17 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { beginVirtualWait, markActive } from './running-code.ts'
 
-/** A request that may change the store. A claim is given as puts of the prefixes that it moves rows to. */
+/**
+ * The keys that a request may change, with the kind of each operation. A claim's keys are not known in advance, so it
+ * is represented by puts of the prefixes that it moves rows to.
+ */
 export type Write = readonly { readonly kind: Port.Operation['kind']; readonly key: Uint8Array }[]
 
 /** The hooks that a crash test runs around one write. */
 export interface Interception {
   /** Called before the write is applied. It may crash or pause the process. */
   readonly before?: () => void
-  /** Called after it. Returns true if the response is lost. */
+  /** Called after the write was applied. Returns true to simulate that its response is lost. */
   readonly after: (hasChanged: boolean) => boolean
 }
 
@@ -32,7 +35,7 @@ export interface StoreOwner {
 /** The connection of one test process to the shared in-memory store. No request or response passes while the process is stopped. */
 export class ProcessStore implements Port.KeyValueStore {
   readonly guarantees: Port.KeyValueStore['guarantees']
-  /** The leases that this process holds. They need no keep-alives. */
+  /** The leases that this process holds. They are kept alive without keep-alive timers while the process runs. */
   readonly leases = new Set<ReferenceLease>()
   readonly #store: ReferenceStore
   readonly #owner: StoreOwner
@@ -172,7 +175,10 @@ export class ProcessStore implements Port.KeyValueStore {
     })
   }
 
-  /** While the process runs, the request starts synchronously, so that it validates and copies its arguments at the call. */
+  /**
+   * Runs a request, holding it and its response back while the process is paused or dead. Otherwise the request starts
+   * synchronously, so that it validates and copies its arguments before the caller can change them.
+   */
   async #call<Result>(request: () => Promise<Result>): Promise<Result> {
     const owner = this.#owner
     while (owner.stopped !== undefined) await owner.stopped

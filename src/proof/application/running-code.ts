@@ -7,15 +7,18 @@ interface Activity {
   readonly isStopped: () => boolean
   /** The real time at which it last used Dure. */
   activeAtMs: number
-  /** The number of open watches, polls, lock waits and virtual sleeps. */
+  /**
+   * The number of waits in progress that only the store or the virtual clock can end: watches, polls, lock waits and
+   * sleeps.
+   */
   virtualWaits: number
 }
 
 const current = new AsyncLocalStorage<Activity>()
 
 /**
- * Knows whether code of the application may be waiting for real I/O, so that virtual time does not run ahead of it. Code
- * that waits for the store or for the virtual clock is not.
+ * Tracks whether application code may be waiting for real I/O, so that virtual time does not run ahead of it. Code that
+ * waits for the store or for the virtual clock does not count as waiting for real I/O.
  */
 export class RunningCode {
   readonly #realWaitMs: number

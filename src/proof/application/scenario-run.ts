@@ -10,9 +10,15 @@ import { Timeline } from './timeline.ts'
 import { withClock } from './virtual-date.ts'
 
 const RESTART_MS = 1_000
-/** A pause lasts this much longer than the lease, so that the replacement can take over and make progress. */
+/**
+ * An injected pause of a process lasts this much longer than its longest lease, so that the replacement process can
+ * take over and make progress.
+ */
 const PAUSE_MARGIN_MS = 20_000
-/** The store has no latency, so a loop of requests that never sleeps would stop the clock and the event loop. */
+/**
+ * The maximum number of store requests without virtual time advancing. The in-memory store has no latency, so a loop of
+ * requests that never sleeps would otherwise block the clock and the event loop forever.
+ */
 const REQUESTS_PER_INSTANT_MAX = 50_000
 
 /** Starts one process of the application: its workers, consumers and schedules. It is called again after each crash. */
@@ -30,16 +36,16 @@ export interface Scenario<World, Result> extends VirtualTimeOptions {
 }
 
 export interface RunFailure {
-  /** What went wrong, as the end of a sentence. */
+  /** What went wrong, phrased to complete a sentence of the failure report. */
   readonly problem: string
   readonly cause?: unknown
   readonly isNondeterministic?: boolean
 }
 
 export interface RunRecord {
-  /** The write boundaries that were passed after the last fault. */
+  /** The writes after this run's last fault, at which a later run can inject one more. */
   readonly boundaries: readonly Boundary[]
-  /** The shape of every write. */
+  /** A description of every write of the run, with ids left out so that runs can be compared. */
   readonly shapes: readonly string[]
   readonly timeline: Timeline
   readonly failure: RunFailure | undefined
@@ -47,14 +53,17 @@ export interface RunRecord {
 
 export interface RunPlan {
   readonly faults: readonly PlannedFault[]
-  /** The writes of the run that the last fault was chosen from. This run must repeat them up to that fault. */
+  /**
+   * The descriptions of the writes in the earlier run from which the last fault was chosen. This run must make the same
+   * writes up to that fault, or the scenario is not deterministic.
+   */
   readonly expected: readonly string[]
   readonly writesMax: number
 }
 
 interface ProcessState {
   readonly name: string
-  /** The handler that has returned since its last boundary. */
+  /** The name of the handler that has returned since this process last changed the store, if any. */
   returned: string | undefined
 }
 
@@ -136,7 +145,7 @@ class ScenarioRun<World, Result> {
     for (const process of this.#processes.keys()) process.kill()
   }
 
-  /** Moves the clock until a function of the test has ended. */
+  /** Calls the test's `run` or `check` function, and advances the virtual clock until it has finished. */
   async #complete<Value>(
     name: 'run' | 'check',
     call: () => Value | Promise<Value>,
@@ -184,7 +193,8 @@ class ScenarioRun<World, Result> {
       .track(() => this.#apps[app]!(dure, this.#outside), isStopped)
       .catch((cause: unknown) => {
         if (process.isDead) return
-        // A real process would exit with this error, and be restarted. Each fault may cause that once.
+        // The application's start function threw. A real process would exit and be restarted, so do that, but only once
+        // per injected fault. Any further error fails the test.
         if (++this.#exits > this.#injected)
           return this.#fail({ problem: `${app} threw: ${messageOf(cause)}`, cause })
         this.#timeline.add(name, `exits: ${messageOf(cause)}`)
@@ -223,7 +233,7 @@ class ScenarioRun<World, Result> {
         if (hasChanged) {
           own.returned = undefined
           this.#timeline.add(own.name, described.text)
-          // A write that was already in flight at the last fault cannot get a later one.
+          // Record the write as a place for a further fault, unless it began before the last fault was injected.
           if (index > lastFaultIndex) this.#boundaries.push({ index, write: described, after })
         }
         if (fault === undefined || isEarly) return false
@@ -264,7 +274,10 @@ class ScenarioRun<World, Result> {
     })
   }
 
-  /** Replaces the writing process, and every process that has a second version. */
+  /**
+   * Simulates a deployment: restarts the process that is writing, and every process for which `deploy` has a second
+   * version.
+   */
   #deploy(writer: TestProcess): void {
     const { apps, deploys } = this.#scenario
     this.#apps = { ...apps, ...deploys }
@@ -291,7 +304,10 @@ class ScenarioRun<World, Result> {
   }
 }
 
-/** The message of an assertion is clearer without the name of its class. */
+/**
+ * Returns the message of a thrown value. The error's class name is left out, because assertion messages are clearer
+ * without it.
+ */
 function messageOf(thrown: unknown): string {
   const { message } = (thrown ?? {}) as { readonly message?: unknown }
   return typeof message === 'string' && message !== '' ? message : errorText(thrown)

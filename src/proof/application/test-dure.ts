@@ -14,11 +14,13 @@ import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.
 
 /** How long, in virtual time, closing waits by default for handlers before it aborts them. */
 const CLOSE_TIMEOUT_MS = 30_000
-/** Closing lets this much virtual time pass at most, in addition to its timeout. */
+/**
+ * The maximum virtual time that `close` lets pass in addition to its timeout, while it waits for everything to stop.
+ */
 const CLOSE_MS_MAX = 60_000
 
 export interface TestDureOptions extends VirtualTimeOptions {
-  /** By default, warnings and errors go to stderr. */
+  /** Receives Dure's log entries. By default, warnings and errors go to stderr. */
   readonly logger?: Logger | undefined
 }
 
@@ -48,11 +50,13 @@ export class TestDure extends Dure {
   readonly #world: TestWorld
   readonly #process: TestProcess
   readonly #ownsClock: boolean
-  /** Calls of `advance` run one after the other. */
+  /**
+   * Resolves when the latest call of `advance` has finished. The next call waits for it, so that calls never overlap.
+   */
   #advancing: Promise<unknown> = Promise.resolve()
   #isClosed = false
 
-  /** In a crash test, the test moves the clock. */
+  /** `role` says who moves the virtual clock: this instance through `advance`, or the crash test that created it. */
   constructor(world: TestWorld, process: TestProcess, role: 'owns the clock' | 'in a crash test') {
     super(process.store, process.runtime)
     this.#world = world
@@ -90,7 +94,10 @@ export class TestDure extends Dure {
     await this.#process.sleep(durationMs)
   }
 
-  /** The same as `Dure.lock`. The clock does not take the wait for the lock to be real I/O. */
+  /**
+   * The same as `Dure.lock`, but tells the virtual clock that waiting for the lock is not real I/O, so time may advance
+   * meanwhile.
+   */
   override lock<Result>(
     names: string | readonly string[],
     run: (lock: Claim) => Result | Promise<Result>,
@@ -105,7 +112,7 @@ export class TestDure extends Dure {
     return super.lock(names, holding, options).finally(endWait)
   }
 
-  /** The data of the jobs that are waiting or delayed, by their due time. It runs none of them. */
+  /** Returns the data of the queue's waiting and delayed jobs, ordered by due time, without running any of them. */
   async enqueued<Data, Result>(queue: Queue<Data, Result>): Promise<Data[]> {
     const jobs = []
     for await (const job of queue.list())

@@ -35,7 +35,10 @@ export class TestProcess implements StoreOwner {
       if (this.#stop === undefined) withClock(clock, fire)
       else void this.#stop.promise.then(whenRunning(fire))
     }
-    /** A timer that fell due during a pause can still be cancelled. */
+    /**
+     * Creates a timer whose callback is held back while the process is paused. It can still be cancelled after it has
+     * become due, until the callback runs.
+     */
     const timerOf = (start: (fire: () => void) => Timer, fire: () => void): Timer => {
       let isCancelled = false
       const timer = start(whenRunning(() => void (isCancelled || fire())))
@@ -95,7 +98,10 @@ export class TestProcess implements StoreOwner {
     return this.#isDead
   }
 
-  /** The longest time for which the claims of this process outlive it. */
+  /**
+   * The longest time to live among this process's leases. Its locks and claimed jobs stay held for at most this long
+   * after it dies.
+   */
   get leaseMs(): number {
     return Math.max(0, ...[...this.store.leases].map(({ ttlMs }) => ttlMs))
   }
@@ -127,7 +133,10 @@ export class TestProcess implements StoreOwner {
     for (const lease of this.store.leases) lease.unpin(false)
   }
 
-  /** The process continues where it was, and only a moment later notices that its leases have expired. */
+  /**
+   * Resumes a paused process. As a real one would, it first continues where it was, and only a moment later notices
+   * that its leases have expired.
+   */
   resume(): void {
     if (this.#isDead) return
     const stop = this.#stop

@@ -23,7 +23,8 @@ export interface VirtualTimeOptions {
   readonly realWaitMs?: number | undefined
 }
 
-// The timers are those of the module, so fake timers of a test framework do not stop the world.
+// These use timer functions imported from Node instead of the globals, so that a test framework's fake timers do not
+// stall the test.
 const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 const realMillisecond = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, 1))
 

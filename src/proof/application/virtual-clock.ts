@@ -1,13 +1,19 @@
 import { setImmediate } from 'node:timers'
 import type { Timer } from '../../runtime/runtime.ts'
 
-/** After the store has not changed for this long, every poll has seen its state, and polls are skipped. */
+/**
+ * Once the store has been unchanged for this long, every poller has seen its latest state, so the clock may skip
+ * further polls.
+ */
 const QUIET_MS = 15_000
 
 interface Scheduled {
   atMs: number
   readonly fire: () => void
-  /** Set while a poll is postponed: its interval. */
+  /**
+   * Set while this timer belongs to a poll that was postponed because the store is unchanged. It is the poll's normal
+   * interval.
+   */
   postponedMs?: number | undefined
 }
 
@@ -43,14 +49,20 @@ export class VirtualClock {
     return this.#add({ atMs: this.nowMs + Math.max(0, delayMs), fire })
   }
 
-  /** See `BlockRuntime.pollTimer`. */
+  /**
+   * Schedules a poll after `delayMs`. If the store has long been unchanged, postpones it until `dueInMs`, the first
+   * time at which it could find something new, so that idle time can be skipped. See `BlockRuntime.pollTimer`.
+   */
   pollTimer(delayMs: number, fire: () => void, dueInMs: number): Timer {
     if (dueInMs <= delayMs || this.nowMs - this.#changedAtMs < QUIET_MS) return this.timer(delayMs, fire)
     this.#hasPostponed = true
     return this.#add({ atMs: this.nowMs + dueInMs, fire, postponedMs: delayMs })
   }
 
-  /** Does not use `process.nextTick`, which the fake timers of Jest replace. */
+  /**
+   * Runs a function soon, without moving the clock. It uses `setImmediate`, because Jest's fake timers replace
+   * `process.nextTick`.
+   */
   soon(run: () => void): void {
     this.#pendingCallbacks++
     setImmediate(() => {
@@ -59,7 +71,10 @@ export class VirtualClock {
     })
   }
 
-  /** Resumes the postponed polls. */
+  /**
+   * Records that the store has changed, and moves the polls that were postponed while it was idle back to their normal
+   * interval.
+   */
   storeChanged(): void {
     this.#changedAtMs = this.nowMs
     if (!this.#hasPostponed) return
@@ -68,11 +83,15 @@ export class VirtualClock {
       if (timer.postponedMs !== undefined) timer.atMs = Math.min(timer.atMs, this.nowMs + timer.postponedMs)
       timer.postponedMs = undefined
     }
-    // The sort is stable. Two infinite times give NaN, which it treats as equal.
+    // Sort the timers by time. The sort is stable, so timers with equal times keep their order. That includes two
+    // infinite times, whose difference is NaN, which `sort` treats as equal.
     this.#timers.sort((left, right) => left.atMs - right.atMs)
   }
 
-  /** The caller passes no time beyond the next timer. */
+  /**
+   * Moves the clock forward to `atMs`, and starts firing the timers that are due. `atMs` must not be later than the
+   * next timer.
+   */
   moveTo(atMs: number): void {
     this.nowMs = Math.max(this.nowMs, atMs)
     this.#pump()

@@ -30,7 +30,8 @@ export function installDate(clock: Clock): () => void {
 function virtualDate(Real: DateConstructor): DateConstructor {
   const now = (): number => {
     const own = current.getStore()
-    // A module that has kept a reference to this function gets the real time once the tests have ended.
+    // Use the running handler's clock, or else the newest one. If no test is running any more, use the real time,
+    // because a module may have kept a reference to this function.
     return Math.floor((own !== undefined && clocks.includes(own) ? own : clocks.at(-1))?.nowMs ?? Real.now())
   }
   return new Proxy(Real, {

@@ -12,7 +12,10 @@ export class RealTestCluster implements TestCluster {
   readonly underTest: ClusterUnderTest
   readonly #cluster: ProcessCluster
   readonly #clients = new Set<Dure>()
-  /** The logs are removed with the directory, but the report may be requested later. */
+  /**
+   * The failure report, saved when the cluster closes. Closing removes the logs, but the report may be requested
+   * afterwards.
+   */
   #lastReport: string | undefined
 
   static async start(nodes: number): Promise<RealTestCluster> {

@@ -23,11 +23,17 @@ export interface TestClusterOptions {
  */
 export interface TestCluster extends AsyncDisposable {
   readonly nodes: readonly number[]
-  /** Undefined for real processes. */
+  /** The seed that reproduces a simulated cluster's run. Undefined for a cluster of real processes. */
   readonly seed: number | undefined
-  /** For other processes: `open({ connect: cluster.addresses })`. A simulated cluster has none, and throws `unsupported`. */
+  /**
+   * The nodes' addresses, with which other processes can connect: `open({ connect: cluster.addresses })`. A simulated
+   * cluster has none, and throws `unsupported`.
+   */
   readonly addresses: readonly string[]
-  /** For `faults` of `testService`. A simulated cluster throws `unsupported`: services live in real time. */
+  /**
+   * The cluster as a target for fault injection, to pass in the `faults` option of `testService`. A simulated cluster
+   * throws `unsupported`, because the tested services run in real time.
+   */
   readonly underTest: ClusterUnderTest
   /** Opens a client of the whole cluster, or of one node. It is closed with the cluster at the latest. */
   open(options?: { readonly node?: number }): Promise<Dure>
@@ -47,11 +53,11 @@ export interface TestCluster extends AsyncDisposable {
   /** Sleeps on the cluster's clock. Virtual time passes without a real wait. */
   sleep(delayMs: number): Promise<void>
   /**
-   * Runs part of a test, and prints the report if it throws. A simulated cluster's time advances until it
-   * ends, even while it awaits something other than Dure.
+   * Runs part of a test, and prints the cluster's failure report if it throws. In a simulated cluster, virtual time
+   * keeps advancing until `body` ends, even while it awaits something other than Dure.
    */
   run<Value>(body: () => Promise<Value>): Promise<Value>
-  /** Returns the report that `run` prints. */
+  /** Returns the failure report, with the cluster's seed, last events and logs. `run` prints it when a test fails. */
   report(): string
   /** Ends all nodes and removes what they stored. */
   close(): Promise<void>

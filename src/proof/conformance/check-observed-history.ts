@@ -5,7 +5,8 @@ import { keyValueModel } from '../verify/linearizability/key-value-model.ts'
 import type { KeyValueInput, KeyValueOutput } from '../verify/linearizability/key-value-operation.ts'
 
 /**
- * Checks that the operations observed by the conformance cases are linearizable. Throws the witness otherwise.
+ * Checks that the operations observed by the conformance cases are linearizable. Otherwise throws an error that shows
+ * the violation.
  *
  * ```ts
  * await run({ open, prefix, checkHistory: checkObservedHistory })
@@ -13,7 +14,7 @@ import type { KeyValueInput, KeyValueOutput } from '../verify/linearizability/ke
  */
 export function checkObservedHistory(observed: readonly ObservedOperation[]): void {
   const history = observed.map(toOperation)
-  // Cases that only test errors have no successful operations to order.
+  // Skip the check if no operation succeeded, as in cases that only test errors: there is nothing to put in order.
   if (!history.some(({ outcome }) => outcome === 'ok')) return
   const result = checkLinearizable(history, keyValueModel)
   if (result.verdict === 'valid') return

@@ -9,12 +9,15 @@ export interface CellRequest {
   readonly seeds: number
 }
 
-/** The result of one workload on one kind of keyspace. */
+/** One cell of the table of guarantees: the result of testing one guarantee on one kind of keyspace. */
 export interface Cell extends Finding {
   readonly kind: string
   readonly level: LevelName
   readonly isPromised: boolean
-  /** False if a guarantee was violated, if the next stronger one held, or if the cluster failed. */
+  /**
+   * Whether the result matches what this kind of keyspace promises. False if a promised guarantee was violated, if no
+   * violation of the next stronger one was found, or if the cluster failed.
+   */
   readonly isExpected: boolean
   /** The last seed that was run. */
   readonly seed: number
@@ -22,16 +25,16 @@ export interface Cell extends Finding {
 }
 
 /**
- * The number of runs that search for a counterexample: to a next stronger guarantee, and to any other that the kind
- * does not offer.
+ * How many runs search for a violation of a guarantee that the kind of keyspace does not promise. The guarantee just
+ * above the promised ones gets `NEXT_STRONGER_RUNS`, and any other gets `UNPROMISED_RUNS`.
  */
 const NEXT_STRONGER_RUNS = 100
 export const UNPROMISED_RUNS = 3
 const UNDECIDED_RUNS_MAX = 10
 
 /**
- * Runs seeds until one violates the guarantee, or enough have passed. Each workload has its own seeds, so that a kind
- * is tested under many fault patterns.
+ * Tests one guarantee on one kind of keyspace, by simulating seeds until one violates it or enough have passed. Each
+ * guarantee uses different seeds, so that a kind of keyspace is tested under many fault patterns.
  */
 export async function decideCell(
   { kind, level, seeds }: CellRequest,

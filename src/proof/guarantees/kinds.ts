@@ -3,7 +3,7 @@ import { type LevelName, levelNames } from './levels.ts'
 
 /** A replication mode of a keyspace, and its guarantees. */
 export interface KeyspaceKind {
-  /** The heading of its column. */
+  /** The heading of this kind's column in the table of guarantees. */
   readonly name: string
   /** The options of `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
   readonly options?: string
@@ -11,7 +11,10 @@ export interface KeyspaceKind {
   /** The conflict rule, if two clusters replicate the keyspace to each other. */
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]
-  /** The next stronger guarantees, which must be violated or refused. Empty if there is no stronger one. */
+  /**
+   * The guarantees just above those in `holds`. Tests must show that each is violated, or that the keyspace rejects the
+   * operations that it needs. Empty if there is no stronger guarantee.
+   */
   readonly breaks: readonly LevelName[]
 }
 

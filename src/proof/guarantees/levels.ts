@@ -27,8 +27,8 @@ export interface Level {
   readonly means: string
   readonly workload: Workload
   /**
-   * Substitute workloads for typed values, which are changed by `update`, and for linked clusters, which have separate
-   * versions.
+   * Workloads that replace `workload` for some keyspaces: counters and sets, which are changed by `update` instead of
+   * `put`, and keyspaces replicated between two clusters, which assign versions independently.
    */
   readonly on?: { readonly [Target in ValueType | 'link']?: Workload }
 }

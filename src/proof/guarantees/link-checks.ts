@@ -1,4 +1,7 @@
-/** Linked clusters assign versions independently, so these checks compare values. */
+/**
+ * Checks for keyspaces that two clusters replicate to each other. The clusters assign versions independently, so these
+ * checks compare values instead.
+ */
 import type { HistoryEvent, HistoryValue } from '../verify/history/event.ts'
 import { convergenceLoad } from '../workloads/leaderless/convergence.ts'
 import { checkLinked } from '../workloads/links/check-linked.ts'
@@ -21,7 +24,10 @@ export const checkedByValues = (workload: Workload): Workload => ({
   },
 })
 
-/** The load of `convergence` with the check of `links`: no key ends with a value that its cluster had overwritten. */
+/**
+ * A workload that checks that no write is lost between two linked clusters. It runs the operations of the `convergence`
+ * workload, and checks, as the `links` workload does, that no key ends with a value that its cluster had overwritten.
+ */
 export const durableOverLink: Workload = {
   ...convergenceLoad,
   plan(options) {

@@ -20,9 +20,12 @@ import type { Workload } from '../workloads/workload.ts'
 
 const NAMES = ['eu', 'us'] as const
 const NODES = 3
-/** During the faults, the connection is down for the last third of each cycle. */
+/**
+ * While faults are injected, the connection between the two clusters is cut for the last third of each period of this
+ * length.
+ */
 const CYCLE_MS = 6_000
-/** The time that the link gets to catch up between the faults and the final reads. */
+/** How long replication between the two clusters gets to catch up after the faults end and before the final reads. */
 const CATCH_UP_MS = 20_000
 
 interface Link {
@@ -69,7 +72,7 @@ export async function runLinkedSeed(
   }
 }
 
-/** Starts one process for each direction, and returns a client of each cluster. */
+/** Starts one replication process for each direction between the two clusters, and returns a client of each cluster. */
 function startLink(
   world: Simulation,
   addresses: readonly (readonly string[])[],
@@ -90,7 +93,7 @@ function startLink(
   return sides.map(({ store }) => store)
 }
 
-/** A simulated process can host only one client. */
+/** Creates a client in a new simulated process, because a simulated process can host only one client. */
 function connect(world: Simulation, name: string, addresses: readonly string[]): BlockContext {
   let connected: BlockContext | undefined
   world.spawn(name).startNow((runtime) => {
@@ -108,7 +111,10 @@ function overTheLine(store: KeyValueStore, isCut: () => boolean): LinkedStore {
   }
 }
 
-/** Prepares both clusters, and lets the link catch up before the final reads. */
+/**
+ * Adapts a workload for two linked clusters: its preparation runs on both, and its final reads wait for replication to
+ * catch up.
+ */
 const onBoth = (workload: Workload, stores: readonly KeyValueStore[]): Workload => ({
   ...workload,
   plan(options) {

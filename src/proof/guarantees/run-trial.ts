@@ -20,9 +20,9 @@ export interface Trial {
 
 export interface Finding {
   /**
-   * `broken`: the workload's check found an anomaly. `failed`: the cluster violated an invariant or did not recover,
-   * which is a bug for every kind. `undecided`: the run had too few faults or responses, or the check exceeded its
-   * budget.
+   * `kept`: the guarantee held. `broken`: the workload's check found an anomaly. `refused`: the keyspace does not
+   * support the workload's operations. `failed`: the cluster violated an invariant or did not recover, which is a bug
+   * in any kind of keyspace. `undecided`: the run had too few faults or responses, or the check exceeded its budget.
    */
   readonly outcome: 'kept' | 'broken' | 'refused' | 'failed' | 'undecided'
   /** The name of the anomaly or invariant, or the message of the refusal. */
@@ -36,7 +36,10 @@ interface Notes {
   refusal?: string
   verdict?: Verdict
   hasEnoughAnswers?: boolean
-  /** Whether the load began in the first half of the fault phase. Creating the keyspace can take most of it. */
+  /**
+   * Whether the workload began in the first half of the period in which faults are injected. Creating the keyspace can
+   * take most of that period.
+   */
   beganInTime?: boolean
 }
 
@@ -69,8 +72,8 @@ function workloadFor({ settings, link }: KeyspaceKind, { workload, on }: Level):
 }
 
 /**
- * Runs the workload in a keyspace of this kind. Records the result of its check, and ends the simulation at the first
- * refusal.
+ * Wraps a workload so that it runs in a keyspace of this kind and records the result of its check in `notes`. If the
+ * keyspace rejects an operation as unsupported, the simulation ends.
  */
 function noting(workload: Workload, { settings }: KeyspaceKind, notes: Notes): Workload {
   const mayBeOnOneDisk =

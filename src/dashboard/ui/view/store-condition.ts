@@ -2,7 +2,7 @@ import type { StoreState } from '../../api/dashboard-state.ts'
 import type { Condition } from './condition.ts'
 import type { Messages } from './messages/en.ts'
 
-/** The health of a store that has no Dure nodes. */
+/** Builds the dashboard's health summary for a store without Dure nodes, such as one on PostgreSQL or etcd. */
 export const storeCondition = (
   { engine, durability, problem }: StoreState,
   { store: messages }: Messages,

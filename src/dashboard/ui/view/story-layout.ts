@@ -12,10 +12,13 @@ export function arrowBetween(from: Point, to: Point, gap: number, aside: number)
   return [at(from, gap), at(to, -gap)]
 }
 
-/** Transaction stages in which a node is still waiting for the decision. */
+/** The stages of a commit protocol in which a node does not know yet whether the transaction commits or aborts. */
 const undecided: readonly string[] = ['ready', 'pre-committed']
 
-/** Log positions at which nodes have decided different values. A transaction has a single position. */
+/**
+ * Returns the log positions at which two nodes have decided different values in this step of a protocol walkthrough. A
+ * walkthrough of a commit protocol has only one position, which holds the transaction's outcome.
+ */
 export function disputedLogPositions({ nodes }: StoryStep): ReadonlySet<number> {
   const disputed = new Set<number>()
   const seen: string[] = []

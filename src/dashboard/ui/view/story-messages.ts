@@ -4,7 +4,7 @@ import type { Language } from './messages/translations.ts'
 
 interface ProtocolMessages {
   readonly name: string
-  /** The protocol's purpose and its cost. */
+  /** Text that explains what the protocol is for and what it costs. */
   readonly about: string
 }
 

@@ -5,7 +5,7 @@ export interface TourFacts {
   readonly nodes: number
   readonly leader: number
   readonly term: number
-  /** The previous leader, which was stopped or partitioned away. */
+  /** The number of the node that led the cluster until the tour stopped it or cut it off from the network. */
   readonly before: number
   /** The number of votes that a leader needs. */
   readonly needed: number

@@ -11,9 +11,12 @@ import { type CallResult, grpc } from './grpc-status.ts'
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 16 << 20
 const PING_TIMEOUT_MS = 1_000
-/** etcd closes idle connections that are pinged more often than this. */
+/** The minimum time between pings on one connection. etcd closes idle connections that are pinged more often. */
 const PING_INTERVAL_MS = 5_000
-/** HTTP/2 allows a client 2^30 streams per connection, which a busy connection can use up in a day. */
+/**
+ * A connection is closed after this many streams. HTTP/2 allows a client only 2^30 streams per connection, which a busy
+ * connection can use up in a day.
+ */
 const STREAMS_MAX = 2 ** 29
 
 const noBytes = new Uint8Array(0)
@@ -62,7 +65,7 @@ export class Connection {
     this.#scheme = endpoint.tls === undefined ? 'http' : 'https'
   }
 
-  /** Rejects with the reason when there is no connection within `timeoutMs`. */
+  /** Connects to an etcd member. Rejects with the cause if the connection is not established within `timeoutMs`. */
   static open(endpoint: Endpoint, timeoutMs: number, streamsMax = STREAMS_MAX): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const scheme = endpoint.tls === undefined ? 'http' : 'https'
@@ -82,7 +85,7 @@ export class Connection {
       })
       session.once('connect', () => {
         clearTimeout(timer)
-        // On a busy machine, the timeout may have fired between the connect and this callback.
+        // On a busy machine, the connect timeout may have fired and destroyed the session just before this callback.
         if (session.destroyed) return
         session.setLocalWindowSize(SESSION_WINDOW_BYTES)
         if ('setNoDelay' in session.socket) session.socket.setNoDelay(true)
@@ -135,7 +138,7 @@ export class Connection {
     return () => stream.close(constants.NGHTTP2_CANCEL)
   }
 
-  /** Opens a bidirectional stream. A member that loses its leader ends it. */
+  /** Opens a bidirectional gRPC stream. The etcd member ends the stream if it no longer has a Raft leader. */
   stream(path: string, token: string | undefined, handlers: StreamHandlers): OpenStream {
     const splitter = new FrameSplitter()
     let isClosed = false
@@ -163,8 +166,8 @@ export class Connection {
   }
 
   /**
-   * Pings the server, and closes the connection if there is no response. A stalled server keeps its
-   * connections open.
+   * Pings the server, and closes the connection if there is no response. This detects a stalled server, which would
+   * otherwise keep its connections open.
    */
   checkLiveness(): void {
     if (this.#isPinging || !this.isOpen || performance.now() < this.#echoedMs + PING_INTERVAL_MS) return
@@ -179,7 +182,7 @@ export class Connection {
     if (!isSent) this.close()
   }
 
-  /** Open calls end as `unavailable`. */
+  /** Closes the connection immediately. Calls in flight end with the gRPC status `unavailable`. */
   close(): void {
     this.#session.destroy()
   }
@@ -232,7 +235,8 @@ export class Connection {
     this.#streamsOpen++
     this.#longLivedStreams += lasting
     stream.on('data', handlers.data)
-    // A call that fails at once carries its status in the headers; all others in the trailers.
+    // A gRPC call that fails immediately sends its status in the response headers; all other calls send it in the
+    // trailers.
     stream.on('response', readStatus)
     stream.on('trailers', readStatus)
     stream.on('error', (error) => end(error.message))
@@ -240,14 +244,15 @@ export class Connection {
     stream.on('close', () => {
       end('the connection closed before the response')
       this.#longLivedStreams -= lasting
-      // Close a connection that is exhausted or marked idle once its last stream has ended.
+      // When its last stream ends, close a connection that has used up its stream ids or for which `endWhenIdle` was
+      // called.
       if (--this.#streamsOpen === 0 && (this.#streamsLeft === 0 || this.#endsWhenIdle)) this.#session.close()
     })
     return stream
   }
 }
 
-/** gRPC percent-encodes what is not printable ASCII. */
+/** Decodes a gRPC error message, in which characters other than printable ASCII are percent-encoded. */
 function decodeMessage(message: string): string {
   try {
     return decodeURIComponent(message)

@@ -11,16 +11,17 @@ import { toDureError } from './to-dure-error.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /**
- * The handshake timeout, which doubles each time it is exceeded. A login makes the member hash a password,
- * which can take seconds on a busy machine, and an abandoned login must start over.
+ * The initial timeout for each request that sets up a connection, such as the login. It doubles each time it is
+ * exceeded, because a login makes the member hash a password, which can take seconds on a busy machine, and an
+ * abandoned login must start over.
  */
 const HANDSHAKE_TIMEOUT_MS = 2_000
 const HANDSHAKE_TIMEOUT_MS_MAX = 16_000
 
 /**
- * The connections of one store: one per member, of which one is in use, plus extra connections for long-lived
- * streams if a member allows few per connection. Before a new connection is used, it logs in and verifies
- * that the cluster and history are the ones that the store started with.
+ * Manages one store's connections to etcd: one per member, of which one is in use, plus extra connections for
+ * long-lived streams if a member allows few streams per connection. Before a new connection is used, it logs in and
+ * verifies that it reaches the same cluster, with the same data, as the store's first connection did.
  */
 export class Connections {
   readonly #options: EtcdOptions
@@ -44,7 +45,7 @@ export class Connections {
     this.#options = options
     this.#endpoints = readEndpoints(options)
     this.#keys = keys
-    // Spread clients over the members.
+    // Start at a random etcd member, so that clients are spread over the members.
     this.#current = Math.floor(Math.random() * this.#endpoints.length)
   }
 
@@ -89,7 +90,10 @@ export class Connections {
     return this.#inUse?.isOpen === true ? this.#inUse : undefined
   }
 
-  /** Tries every member once, starting with the current one. Rejects with a `DureError` if none is usable. */
+  /**
+   * Returns the connection in use, or opens one by trying each etcd member once, starting with the current one. Rejects
+   * with a `DureError` if no member is usable.
+   */
   connect(): Promise<Connection> {
     const connection = this.inUse
     if (connection !== undefined) return Promise.resolve(connection)
@@ -98,9 +102,8 @@ export class Connections {
   }
 
   /**
-   * Calls `begin` with a connection that has room for a long-lived stream. `begin` must open the stream
-   * synchronously, so that no other caller takes the slot. Rejects with a `DureError` if there is no such
-   * connection.
+   * Calls `begin` with a connection that has room for a long-lived stream. `begin` must open the stream synchronously,
+   * so that no other caller uses up that room first. Rejects with a `DureError` if there is no such connection.
    */
   async withRoomForStream(begin: (connection: Connection) => void): Promise<void> {
     for (;;) {
@@ -127,8 +130,8 @@ export class Connections {
   }
 
   /**
-   * Replaces the rejected token `refused`. Concurrent callers share one login, because it is expensive for
-   * etcd. Rejects with `RequestFailed`.
+   * Logs in again to replace the token `refused`, which etcd has rejected. Concurrent callers share one login, because
+   * logins are expensive for etcd. Rejects with `RequestFailed`.
    */
   logIn(connection: Connection, refused: string | undefined): Promise<void> {
     const { username, password } = this.#options
@@ -149,7 +152,8 @@ export class Connections {
   async #connectToAny(): Promise<Connection> {
     let wrong: DureError | undefined
     const problems: string[] = []
-    // Use one timeout for all members, so that a silent member does not lengthen the wait for the next one.
+    // Read the timeout once for this round of members. It doubles whenever it is exceeded, and a member that does not
+    // respond must not lengthen the wait for the next one.
     const timeoutMs = this.#handshakeTimeoutMs
     for (let tries = 0; tries < this.#endpoints.length; tries++) {
       const endpoint = this.#endpoints[this.#current]!
@@ -208,8 +212,8 @@ export class Connections {
       connection.close()
       if (!(error instanceof RequestFailed)) throw error
       const verdict = classifyResult(error.ended)
-      // Without credentials the error is final. After a successful login, this member may simply not know the
-      // token yet.
+      // An authentication error is permanent if no credentials are configured. With credentials it is transient,
+      // because this member may not know the token of a successful login yet.
       const isFinal = verdict === 'final' || (verdict === 'log-in' && this.#options.username === undefined)
       throw isFinal ? toDureError(error.ended) : error
     }
@@ -235,7 +239,8 @@ export class Connections {
         username === undefined
       )
         throw error
-      // A member forgets etcd's simple tokens after five idle minutes, and when it restarts.
+      // Discard the rejected token and log in again. An etcd member forgets its "simple" tokens after five idle
+      // minutes, and when it restarts.
       this.#token = undefined
       await this.#authenticate(connection, timeoutMs, username, password!)
       this.#identity = await readIdentity(send, this.#keys, known)
@@ -258,7 +263,7 @@ export class Connections {
       message,
     )
     if (ended.status === grpc.ok) this.#token = decodeToken(ended.body)
-    // Credentials are harmless if etcd has authentication disabled.
+    // If etcd has authentication disabled, ignore the login's failure and continue without a token.
     else if (!/authentication is not enabled/.test(ended.message)) throw new RequestFailed(ended)
   }
 
@@ -272,7 +277,8 @@ export class Connections {
     return new Promise<CallResult>((resolve) => {
       const cancel = connection.call(path, message, timeoutMs, token, (ended) => {
         clearTimeout(timer)
-        // etcd also knows the deadline, and may report it before the local timer fires.
+        // The request carries its deadline, so etcd may report the timeout before the local timer fires. Treat both
+        // alike.
         if (ended.status === grpc.deadlineExceeded) this.#increaseHandshakeTimeout(timeoutMs)
         resolve(ended)
       })

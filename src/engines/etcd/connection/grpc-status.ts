@@ -14,12 +14,12 @@ export const grpc = {
   unauthenticated: 16,
 } as const
 
-/** The result of one attempt. */
+/** The result of one attempt of a gRPC call. */
 export interface CallResult {
   readonly status: number
   /** The server's error message, or a description of the connection failure. */
   readonly message: string
-  /** The response's message, without its prefix; only with status 0. */
+  /** The response's protobuf message, without the gRPC length prefix. Meaningful only if `status` is OK. */
   readonly body: Uint8Array
   /** Whether the request never left this process, and so had no effect. */
   readonly wasNotSent: boolean
@@ -28,13 +28,13 @@ export interface CallResult {
 /** How to handle the result of an attempt. */
 export type RetryDecision =
   | 'ok'
-  /** It certainly had no effect. Retry on this or another member. */
+  /** The request certainly had no effect. Retry it on this or another etcd member. */
   | 'refused'
-  /** It had no effect. Log in again. */
+  /** The request had no effect because it was not authenticated. Log in, and retry it. */
   | 'log-in'
-  /** It may have taken effect. Retry on another member. */
+  /** The request may have taken effect. Retry it on another etcd member. */
   | 'unknown'
-  /** It had no effect, and a retry would fail too. */
+  /** The request had no effect, and a retry would fail too. */
   | 'final'
 
 export function classifyResult({ status, message, wasNotSent }: CallResult): RetryDecision {
@@ -44,8 +44,8 @@ export function classifyResult({ status, message, wasNotSent }: CallResult): Ret
   if (status === grpc.unauthenticated || /revision of auth store is old|user name is empty/.test(message))
     return 'log-in'
   if (status === grpc.resourceExhausted) return /too many requests/.test(message) ? 'refused' : 'final'
-  // These are `unavailable` up to etcd 3.5 and a failed precondition from 3.6. A later attempt or another
-  // member may succeed.
+  // The member is a learner, or cannot serve this request yet, so a later attempt or another member may succeed. Match
+  // the message, because the status is `unavailable` up to etcd 3.5 and `failed precondition` from 3.6.
   if (/not capable|not supported for learner/.test(message)) return 'refused'
   if (status === grpc.unavailable) {
     return /no leader|unhealthy cluster/.test(message) ? 'refused' : 'unknown'

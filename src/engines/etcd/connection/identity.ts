@@ -15,11 +15,14 @@ import { type CallResult, grpc } from './grpc-status.ts'
 /** Identifies the data of an etcd cluster, even if a member was wiped and recreated with the same cluster id. */
 export interface Identity {
   readonly clusterId: string
-  /** Written once, by the first client to connect. Empty if this user may not write it. */
+  /**
+   * An id that the first client to connect stores in etcd, so it changes if the data is wiped. Empty if this etcd user
+   * may not write it.
+   */
   readonly history: string
 }
 
-/** A number that identifies the history in cursors. */
+/** Hashes a cluster's identity to a number. Watch cursors include it, so that a cursor from other data is detected. */
 export const historyNumber = ({ clusterId, history }: Identity): number =>
   checksum(utf8(`${clusterId}/${history}`))
 
@@ -30,13 +33,13 @@ const RANGE = '/etcdserverpb.KV/Range'
 const TRANSACTION = '/etcdserverpb.KV/Txn'
 
 /**
- * Reads a member's identity. `known` holds the identity and the highest revision that this store has seen.
+ * Reads the identity of the cluster that a member belongs to: the cluster id, and the history key, which identifies the
+ * data. `known` holds the identity and the highest revision that this store has seen.
  *
  * - The history key is read from the member's own replica, which needs no quorum.
- * - If it is missing, the member may be lagging, so it is read through the leader, and written if still
- *   absent.
- * - A revision below one seen earlier means that writes were lost, unless the member is only lagging. The
- *   leader is asked to find out.
+ * - If it is missing, the member may be lagging, so it is read through the leader, and written if still absent.
+ * - A revision below one seen earlier means that writes were lost, unless the member is only lagging. The leader is
+ *   asked to find out.
  */
 export async function readIdentity(
   send: SendRequest,

@@ -1,7 +1,7 @@
 import { DureError, type Outcome } from '../../../foundation/errors.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
-/** Translates an etcd error to a `DureError`. `outcome` is the call's outcome so far. */
+/** Translates an etcd error to a `DureError`. `outcome` says whether an attempt of the call may have taken effect. */
 export function toDureError({ status, message }: CallResult, outcome: Outcome = 'failed'): DureError {
   const say = (code: DureError['code'], advice: string, retryable = false): DureError =>
     new DureError(code, `etcd answered "${message}": ${advice}`, { outcome, retryable })

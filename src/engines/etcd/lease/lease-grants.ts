@@ -7,7 +7,7 @@ export interface Grant {
   readonly id: number
   /** The granted TTL, which is at least the requested one. */
   readonly ttlMs: number
-  /** When the grant was sent. The lease started no earlier. */
+  /** When the grant request was sent. The lease's TTL started no earlier than this. */
   readonly sentAtMs: number
 }
 
@@ -19,7 +19,7 @@ const randomId = (): number => randomBytes(6).readUIntBE(0, 6) || 1
 
 export const hexOf = (id: number): string => id.toString(16).padStart(12, '0')
 
-/** Rounds the TTL up to whole seconds, which is etcd's unit. */
+/** Asks etcd for a new lease. The TTL is rounded up to whole seconds, which is etcd's unit. */
 export async function grantLease(
   rpc: Rpc,
   call: Call,
@@ -36,8 +36,8 @@ export async function grantLease(
       )
       return { id, ttlMs: response.ttlSeconds * 1_000, sentAtMs }
     } catch (error) {
-      // The id was taken by an earlier attempt whose response was lost or, very rarely, by another client.
-      // Use a new id; an unused lease expires.
+      // "Lease already exists" means that the id was taken by an earlier attempt whose response was lost or, very
+      // rarely, by another client. Retry with a new id; the unused lease expires.
       if (!(error instanceof RequestRejected) || !/lease already exists/.test(error.message)) throw error
     }
   }

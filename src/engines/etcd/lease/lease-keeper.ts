@@ -4,16 +4,18 @@ import { classifyResult } from '../connection/grpc-status.ts'
 import { decodeLeaseResponse, encodeKeepAlive } from '../wire/control-messages.ts'
 import type { Grant } from './lease-grants.ts'
 
-/** The number of keep-alives per TTL. */
+/** How many keep-alives are sent for a lease during one TTL. */
 const KEEP_ALIVES_PER_TTL = 3
 const KEEP_ALIVE_MS_MAX = 30_000
-/** A keep-alive times out after the TTL divided by this number. Another member is then tried. */
+/** A keep-alive times out after the lease's TTL divided by this number. It is then sent to another etcd member. */
 const RESPONSE_TIMEOUTS_PER_TTL = 8
 const RESPONSE_TIMEOUT_MS_MAX = 2_000
 const RECONNECT_DELAY_MS = 100
 
 export interface KeptLease {
-  /** Checks for expiry immediately, because timers fire late after a process pause. */
+  /**
+   * Checks right now whether the lease has expired, without relying on timers, which fire late after a process pause.
+   */
   check(): void
   /** Stops the keep-alives without revoking the lease. */
   stop(): void
@@ -47,8 +49,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Calls `lost` once when the lease is gone or may be. That is before etcd can expire it, if the clocks run
-   * at the same rate.
+   * Starts to send keep-alives for a lease. Calls `lost` once when the lease is gone or may be, which is before etcd
+   * can expire it if both clocks run at the same rate.
    */
   keep(grant: Grant, lost: (reason: string) => void): KeptLease {
     const { id, ttlMs, sentAtMs } = grant
@@ -89,8 +91,8 @@ export class LeaseKeeper {
     let nextMs = endsMs
     if (sentAtMs !== undefined)
       nextMs = sentAtMs + Math.min(entry.ttlMs / RESPONSE_TIMEOUTS_PER_TTL, RESPONSE_TIMEOUT_MS_MAX)
-    // While connecting there is nothing to schedule: a new stream starts by sending the keep-alives that are
-    // due.
+    // Schedule the next keep-alive, unless the stream is still connecting: a new stream starts by sending all
+    // keep-alives that are due.
     else if (this.#stream !== undefined || !this.#isConnecting) nextMs = dueMs(entry)
     clearTimeout(entry.timer)
     entry.timer = setTimeout(() => this.#wake(entry), Math.max(1, Math.min(nextMs, endsMs) - nowMs))
@@ -107,7 +109,8 @@ export class LeaseKeeper {
   #wake(entry: Entry): void {
     if (this.#isExpired(entry)) return
     if (entry.sentAtMs.length > 0 && this.#connection !== undefined) {
-      // No response: this member is stalled or has no leader.
+      // A keep-alive got no response in time, so this etcd member is stalled or has no leader. Switch to another
+      // member.
       this.#connections.failOver(this.#connection)
       this.#restart()
     }

@@ -36,7 +36,7 @@ export class Leases {
       try {
         token = await this.#fence(call, grant)
       } catch (error) {
-        // The caller will never receive this lease.
+        // The grant failed halfway, so the caller will never receive this lease. Revoke it in the background.
         this.#revokeUnseen(grant.id)
         throw error
       }
@@ -48,7 +48,10 @@ export class Leases {
     })
   }
 
-  /** Signals the loss to all holders. With a `timeoutMs`, it also revokes the leases that it can in that time. */
+  /**
+   * Marks all leases of the store as lost, which aborts their signals. With a `timeoutMs`, it also revokes as many of
+   * them as it can in that time.
+   */
   async close(timeoutMs: number | undefined): Promise<void> {
     const held = [...this.#held.keys()]
     for (const lease of held) {
@@ -125,7 +128,7 @@ export class Leases {
 
   #revokeUnseen(id: number): void {
     revokeLease(this.#rpc, new Call(RELEASE_TIMEOUT_MS), id).catch(() => {
-      // A lease that cannot be revoked expires.
+      // Ignore the error: if the lease cannot be revoked, etcd expires it after its TTL.
     })
   }
 }

@@ -6,19 +6,19 @@ import type { KeptLease, LeaseKeeper } from './lease-keeper.ts'
 /** Values with the same TTL share a lease if they are written within this fraction of the TTL. */
 const SHARED_PART = 1 / 16
 const SHARED_MS_MIN = 250
-/** The maximum number of distinct TTLs with a cached lease. */
+/** The maximum number of cached etcd leases. One lease is cached for each distinct TTL that puts use. */
 const LEASES_MAX = 256
 
 /** A lease that implements the TTL of values. */
 export interface TtlLease extends Grant {
-  /** A put that reaches etcd by this time is kept for its full TTL. */
+  /** The time until which new puts may use this lease. A put that reaches etcd by then is kept for its full TTL. */
   readonly shareUntilMs: number
 }
 
 /**
- * The leases that implement `ttlMs`. A shared lease lives slightly longer than the TTL, so that its last
- * value does not expire early. If a put takes longer than expected, the lease is renewed before the put is
- * acknowledged.
+ * Provides the etcd leases that implement the `ttlMs` option of puts. Puts with the same TTL share a lease, which lives
+ * slightly longer than the TTL so that the last value does not expire early. If a put takes longer than expected, the
+ * lease is renewed before the put is acknowledged.
  */
 export class TtlLeases {
   readonly #rpc: Rpc
@@ -41,7 +41,7 @@ export class TtlLeases {
     }
     const granting = this.#grant(call, ttlMs)
     this.#leases.set(ttlMs, granting)
-    // The error reaches every caller that awaits the shared grant.
+    // Remove a failed grant from the cache. Its error is not lost, because every caller awaits the same promise.
     granting.catch(() => this.forget(ttlMs, granting))
     if (this.#leases.size > LEASES_MAX) this.#leases.delete(this.#leases.keys().next().value!)
     return granting
@@ -53,8 +53,8 @@ export class TtlLeases {
   }
 
   /**
-   * Call it after etcd has acknowledged a put with the lease. Resolves to false if its values may expire
-   * early.
+   * Ensures that a value that was just put with this lease lives for its full TTL, by renewing the lease if the put was
+   * acknowledged after `shareUntilMs`. Resolves to false if the renewal failed, so that the value may expire early.
    */
   async confirm(call: Call, lease: TtlLease): Promise<boolean> {
     if (performance.now() <= lease.shareUntilMs) return true

@@ -16,7 +16,7 @@ export class FakeEtcd implements AsyncDisposable {
   readonly #server: Http2Server
   readonly #sessions = new Set<ServerHttp2Session>()
   readonly #tokens = new Set<string>()
-  /** Logins started. A real etcd computes an expensive hash for each, even if the client abandons it. */
+  /** The number of logins started. A real etcd computes an expensive hash for each, even if the client abandons it. */
   logins = 0
   /** Counts of watch, progress and read requests. */
   watches = 0
@@ -28,15 +28,15 @@ export class FakeEtcd implements AsyncDisposable {
   changes: readonly (readonly [revision: number, key: string])[] = [[2, 'a']]
   /** The revision that reads report. */
   revision = 1
-  /** Whether it responds to progress requests. */
+  /** Whether the fake answers a watch's progress requests. */
   reportsProgress = false
   /** Whether status requests need the root role, as they do from etcd 3.6.0 and 3.5.28. */
   isStatusForRoot = false
   /** Simulates a network partition, in which reads are refused. */
   isPartitioned = false
-  /** The message that refuses a watch with a forgotten token. */
+  /** The error message with which the fake rejects a watch whose login token it does not know. */
   watchRefusal = ''
-  /** Refuses every watch with that message. */
+  /** Whether the fake rejects every watch, with the message `watchRefusal`. */
   refusesWatches = false
   /** Scripted delays and statuses for the next logins. Later logins succeed. */
   readonly orders: { readonly afterMs?: number; readonly status?: number; readonly message?: string }[] = []
@@ -45,7 +45,7 @@ export class FakeEtcd implements AsyncDisposable {
     this.#server = createServer({ settings })
   }
 
-  /** `settings` are the HTTP/2 settings that it announces. */
+  /** Starts the fake server. `settings` are the HTTP/2 settings that it announces to clients. */
   static async start(settings: Settings = {}): Promise<FakeEtcd> {
     const fake = new FakeEtcd(settings)
     fake.#server.on('session', (session) => {
@@ -76,7 +76,7 @@ export class FakeEtcd implements AsyncDisposable {
     return this.#sessions.size
   }
 
-  /** Simulates a restart, or five minutes in which the tokens were unused. */
+  /** Invalidates all login tokens, as etcd does on a restart or after five minutes in which they were unused. */
   forgetTokens(): void {
     this.#tokens.clear()
   }
@@ -110,7 +110,7 @@ export class FakeEtcd implements AsyncDisposable {
     succeed(stream, header(response, this.revision))
   }
 
-  /** A refusal is a message on the stream, which stays open. */
+  /** Serves a watch stream. Like etcd, it rejects a watch by sending a message, and leaves the stream open. */
   #watch(stream: ServerHttp2Stream, token: string): void {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' })
     stream.once('data', (request: Buffer) => {

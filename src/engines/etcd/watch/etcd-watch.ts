@@ -25,14 +25,20 @@ const BUFFERED_BYTES_MAX = 1 << 20
 /** The interval of progress requests, which check that etcd is alive and advance the cursor of a quiet watch. */
 const PROGRESS_MS = 2_000
 const RESUME_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: 'equal' }
-/** If this many logins do not get a watch started, the cause is not an expired token. */
+/**
+ * The maximum number of logins to start one watch. If etcd still rejects it after that, the cause is not an expired
+ * token.
+ */
 const LOG_INS_MAX = 3
 
 /** The parameters for opening a watch's stream. */
 export interface WatchStart {
   readonly connection: Connection
   readonly token: string | undefined
-  /** Whether etcd's progress reports follow all earlier changes. */
+  /**
+   * Whether this etcd version sends a progress notification only after all earlier changes, so that it may advance the
+   * cursor.
+   */
   readonly isProgressExact: boolean
 }
 
@@ -62,7 +68,10 @@ export class EtcdWatch implements Watch {
   #resumeTimer: NodeJS.Timeout | undefined
   #attempts = 0
   #logIns = 0
-  /** Changes of the position's revision are skipped up to and including this key. */
+  /**
+   * When the watch resumes in the middle of a revision, the last key that was already delivered. The changes of that
+   * revision up to and including this key are skipped.
+   */
   #skipTo: Uint8Array | undefined
   #ended: { readonly error: DureError | undefined } | undefined
   #wake: (() => void) | undefined
@@ -77,7 +86,7 @@ export class EtcdWatch implements Watch {
     readonly keys: Keys
     readonly range: EtcdRange
     readonly signal: AbortSignal | undefined
-    /** The start position. */
+    /** Resolves to the position from which the watch starts. */
     readonly begin: Promise<WatchPosition>
   }) {
     this.#source = parts.source
@@ -133,7 +142,10 @@ export class EtcdWatch implements Watch {
     return this.close()
   }
 
-  /** Buffered changes are delivered before an error, unless the caller closed or aborted the watch. */
+  /**
+   * Whether the watch ends without delivering its buffered changes. It does if the caller closed or aborted it; any
+   * other error is thrown only after the buffered changes.
+   */
   #endsImmediately(): boolean {
     if (this.#ended === undefined) return false
     const code = this.#ended.error?.code
@@ -219,8 +231,8 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Handles a stream that ended or a watch that etcd refused. The token is checked when a watch starts, and
-   * may have been forgotten by then.
+   * Handles a stream that ended or a watch that etcd rejected. etcd checks the login token when a watch starts, and may
+   * have forgotten the token by then.
    */
   #onRejected(ended: CallResult, connection: Connection, token: string | undefined): void {
     const { connections } = this.#source
@@ -278,7 +290,7 @@ export class EtcdWatch implements Watch {
     for (const [i, { isDelete, pair }] of events.entries()) {
       const { key, modRevision } = pair
       if (this.#wasSeen(key, modRevision)) continue
-      // The cursor names a change that is outside this range or does not exist.
+      // The change that the resume cursor names never arrived, so it is outside the watched range or does not exist.
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
@@ -298,8 +310,9 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Whether a change is at or before the position. Each watch starts with such changes, and etcd before
-   * 3.4.38, 3.5.22 and 3.6.2 may resend old ones at any time (etcd-io/etcd#20221).
+   * Whether a change was already received, because it is at or before the watch's position. Each etcd watch starts by
+   * replaying such changes, and etcd before 3.4.38, 3.5.22 and 3.6.2 may resend old ones at any time
+   * (etcd-io/etcd#20221).
    */
   #wasSeen(key: Uint8Array, revision: number): boolean {
     const position = this.#position!
@@ -322,7 +335,7 @@ export class EtcdWatch implements Watch {
     this.#buffer.push(change)
   }
 
-  /** Advances the position over a span without changes for the caller. */
+  /** Moves the watch's position forward over revisions that contain no changes to deliver. */
   #advanceTo(position: WatchPosition): void {
     this.#position = position
     if (this.#buffer.size === 0) this.#taken = cursorOf(position)
@@ -330,10 +343,10 @@ export class EtcdWatch implements Watch {
 }
 
 /**
- * The last revision that was seen completely. Starting at the next one could lose a deletion: before 3.4.36
- * and 3.5.18, a compaction at a revision removes its deletions but still lets watches start there
- * (etcd-io/etcd#18089, #19179). One revision earlier, etcd reports `compacted`. Revision 0 would mean "from
- * now on".
+ * Returns the revision at which to start an etcd watch: the last one whose changes were all received. Starting at the
+ * next one could lose a deletion: before 3.4.36 and 3.5.18, a compaction at a revision removes its deletions but still
+ * lets watches start there (etcd-io/etcd#18089, #19179). One revision earlier, etcd reports `compacted`. Revision 0
+ * would mean "from now on".
  */
 const startOf = ({ revision, key }: WatchPosition): number =>
   Math.max(1, key === undefined ? revision : revision - 1)

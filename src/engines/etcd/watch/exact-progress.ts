@@ -1,6 +1,6 @@
 /**
- * Whether this version's responses to progress requests follow all earlier changes. Before 3.4.25 and 3.5.8
- * they could overtake changes in flight (etcd-io/etcd#15220), so they only show that etcd is alive.
+ * Whether this etcd version answers a watch's progress request only after sending all earlier changes. Before 3.4.25
+ * and 3.5.8 the response could overtake changes in flight (etcd-io/etcd#15220), so it only shows that etcd is alive.
  */
 export function hasExactProgress(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split(/[.-]/).map(Number)

@@ -2,18 +2,15 @@ import { type Cursor, cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../../ports/key-value/validation.ts'
 
 /**
- * The contents of this engine's cursors. The string form is history and revision in base 36, then the key in
- * base64url.
+ * The decoded form of a watch cursor on etcd. The cursor string holds `history` and `revision` in base 36, then `key`
+ * in base64url.
  */
 export interface WatchPosition {
   /** Identifies the data that the position belongs to; see `historyNumber`. */
   readonly history: number
-  /** The position follows all lower revisions, and this revision up to `key`. */
+  /** All changes of lower etcd revisions have been seen, and the changes of this revision up to `key`. */
   readonly revision: number
-  /**
-   * The etcd key of the last change before the position in this revision; undefined if the revision is
-   * complete.
-   */
+  /** The etcd key of the last change seen in `revision`; undefined if all changes of that revision have been seen. */
   readonly key: Uint8Array | undefined
 }
 

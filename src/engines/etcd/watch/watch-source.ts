@@ -13,7 +13,7 @@ import { compacted, EtcdWatch, type WatchHost, type WatchStart } from './etcd-wa
 import { hasExactProgress } from './exact-progress.ts'
 import { positionOf, type WatchPosition } from './watch-position.ts'
 
-/** A healthy member responds within this time. */
+/** How long to wait for a health check's response before treating the etcd member as unresponsive. */
 const HEALTH_CHECK_TIMEOUT_MS = 1_000
 const RANGE = '/etcdserverpb.KV/Range'
 
@@ -49,7 +49,7 @@ export class WatchSource implements WatchHost {
     return watch
   }
 
-  /** The current position. */
+  /** Returns the watch position at etcd's current revision. */
   async now(call: Call): Promise<WatchPosition> {
     const message = encodeRange({ key: this.#keys.history, keysOnly: true })
     const { header } = decodeRange(await this.#rpc.request(call, RANGE, message))
@@ -59,14 +59,15 @@ export class WatchSource implements WatchHost {
 
   /**
    * Calls `begin` with a connection on which a watch can resume from `position`. `begin` must open its stream
-   * synchronously. Rejects with `compacted` if the position belongs to another history.
+   * synchronously. Rejects with `compacted` if the position comes from another cluster, or from data that has since
+   * been wiped or lost.
    */
   async connect(position: WatchPosition, begin: (start: WatchStart) => void): Promise<void> {
     const asked = await this.connections.connect()
     if (position.history !== historyNumber(this.connections.identity!)) throw compacted()
     const isExact = await this.#calls.run(undefined, async (call) => {
-      // etcd would wait for a revision that it has not reached. But the cursor's revision may belong to
-      // writes that were lost, so check that it exists.
+      // Check that the cluster has reached the cursor's revision. The cursor may come from writes that were lost since,
+      // and etcd would silently wait for that revision instead of failing.
       if (position.revision > this.connections.revision) {
         const now = await this.now(call)
         if (position.revision > now.revision) throw compacted()
@@ -79,7 +80,8 @@ export class WatchSource implements WatchHost {
       return isProgressExact
     })
     await this.connections.withRoomForStream((connection) => {
-      // If another member has come into use since, it may run another version.
+      // `isExact` was determined from one member's etcd version. Do not rely on it if this connection leads to another
+      // member, which may run another version.
       const isProgressExact = isExact && connection.endpoint === asked.endpoint
       begin({ connection, token: this.connections.token, isProgressExact })
     })
@@ -137,7 +139,7 @@ export class WatchSource implements WatchHost {
   }
 }
 
-/** The end of a range that holds only this key. The key is reserved, so callers see nothing in it. */
+/** Returns the exclusive end of a range that contains only `key`. */
 function nothingAfter(key: Uint8Array): Uint8Array {
   const end = new Uint8Array(key.length + 1)
   end.set(key)

@@ -2,7 +2,7 @@ import { FieldReader } from '../../../foundation/field-reader.ts'
 
 /** `ResponseHeader { cluster_id = 1, member_id = 2, revision = 3, raft_term = 4 }`: field 1 of every response. */
 export interface Header {
-  /** In hexadecimal, as etcd's own tools print it, padded. */
+  /** The cluster id in hexadecimal, as etcd's own tools print it, padded with zeros. */
   readonly clusterId: string
   /** The store's revision at the time of the response. For a transaction that wrote, the revision of its write. */
   readonly revision: number

@@ -15,7 +15,7 @@ export interface KeyValue {
 
 export interface RangeRequest {
   readonly key: Uint8Array
-  /** If omitted, only `key` is read. */
+  /** The exclusive end of the range to read. If omitted, only `key` is read. */
   readonly rangeEnd?: Uint8Array | undefined
   readonly limit?: number
   /** The revision to read at; 0 for the latest. */
@@ -37,14 +37,14 @@ export interface RangeResponse {
 /** One comparison of a transaction; a key that is not there has revision 0 and no value. */
 export type Compare =
   | { readonly target: 'mod-revision'; readonly key: Uint8Array; readonly equals: number }
-  /** Applies to every key in the range; true for an empty range. */
+  /** Compares the modification revision of every key in a range. The comparison is true if the range is empty. */
   | {
       readonly target: 'newest'
       readonly key: Uint8Array
       readonly rangeEnd: Uint8Array
       readonly atMost: number
     }
-  /** False for a key that is not there. */
+  /** Tests whether the key's value sorts before `less`. The comparison is false if the key does not exist. */
   | { readonly target: 'value'; readonly key: Uint8Array; readonly less: Uint8Array }
 
 export type RequestOperation =
@@ -186,7 +186,7 @@ export function decodeRange(message: Uint8Array): RangeResponse {
 
 const empty = new Uint8Array(0)
 
-/** Key and value are views of the message. */
+/** Decodes a `KeyValue`. The returned key and value are views of `message`, not copies. */
 export function decodeKeyValue(message: Uint8Array): KeyValue {
   const reader = new FieldReader(message)
   let key: Uint8Array = empty

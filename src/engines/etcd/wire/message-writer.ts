@@ -1,6 +1,6 @@
 import { BYTES, VARINT } from '../../../foundation/field-reader.ts'
 
-/** Every gRPC message is preceded by a compression flag and its length. */
+/** The size of the prefix of every gRPC message: a compression flag (1 byte) and the message's length (4 bytes). */
 export const PREFIX_BYTES = 5
 
 const MESSAGE_BYTES_MIN = 64
@@ -35,7 +35,7 @@ export class MessageWriter {
     return this.bytes(field, Buffer.from(text, 'utf8'))
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** Writes an integer field as a varint. `value` must be a whole number from 0 to 2^53 - 1. */
   number(field: number, value: number): this {
     this.#varint(value)
     return this.#tag(field, VARINT)
@@ -53,7 +53,7 @@ export class MessageWriter {
     return this.#tag(field, VARINT)
   }
 
-  /** A nested message: what `write` writes. */
+  /** Writes a field that holds a nested message. The callback `write` writes that message's fields. */
   message(field: number, write: (writer: this) => void): this {
     const end = this.#buffer.length - this.#start
     write(this)

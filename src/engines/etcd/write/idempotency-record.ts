@@ -4,15 +4,18 @@ import { type Version, versionFromNumber } from '../../../ports/key-value/versio
 
 const FINGERPRINT_BYTES = 16
 const COMMITTED = 0
-/** Marks the start of a commit's append numbers. */
+/** In an encoded idempotency record, the tag byte before the sequence numbers that the commit's appends received. */
 const NUMBERS = 0xfe
 const FAILED = 1
 const VERSION_BYTES = 8
 const NUMBER_BYTES = 8
-/** Marks the start of an older refusal. It cannot be confused with a version, whose first byte is 0. */
+/**
+ * In an encoded idempotency record, the tag byte before each earlier request whose comparisons failed. It cannot be
+ * confused with an encoded version, whose first byte is 0.
+ */
 const OLDER = 0xff
 const OLDER_HEAD_BYTES = 2
-/** The limit per idempotency key. Beyond it, the oldest failure is dropped. */
+/** The maximum number of failed requests remembered per idempotency key. Beyond it, the oldest is dropped. */
 const FAILED_REQUESTS_MAX = 64
 
 /** A request whose comparisons failed, with the versions that they found. */
@@ -31,7 +34,10 @@ export interface FailedRequest {
  */
 export interface IdempotencyRecord {
   readonly committed: Uint8Array | undefined
-  /** For each operation of the commit, the number of an append, or 0. Undefined if nothing was appended. */
+  /**
+   * For each operation of the commit, the sequence number that it received if it is an append, or else 0. Undefined if
+   * the commit has no appends.
+   */
   readonly numbers?: readonly number[] | undefined
   readonly refusals: readonly FailedRequest[]
 }
@@ -102,7 +108,9 @@ const readVersions = (record: Buffer, offset: number, count: number): Version[] 
     versionFromNumber(record.readUIntBE(offset + i * VERSION_BYTES + 2, 6)),
   )
 
-/** Identical requests have the same fingerprint, whichever client sends them. */
+/**
+ * Hashes a transaction's comparisons and operations. Identical requests get the same hash, whichever client sends them.
+ */
 export function fingerprintOf({ comparisons = [], ranges = [], operations }: Transaction): Uint8Array {
   const hash = createHash('sha256')
   const number = Buffer.alloc(8)

@@ -8,22 +8,31 @@ import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-v
 import { comparesOf, type Numbering, putsOf, readsOf } from './sequences.ts'
 
 /**
- * The default of etcd's `--max-txn-ops`. It limits comparisons, operations, and both branches together with
- * nested ones.
+ * The default of etcd's `--max-txn-ops`: the maximum number of comparisons, and of operations in each branch, of one
+ * transaction. Nested transactions count towards the same limit.
  */
 const OPERATIONS_MAX = 128
 
-/** A transaction of the port in etcd's terms, without its deduplication guard. */
+/**
+ * A Dure transaction translated to etcd comparisons and operations. It does not yet include the comparison and the put
+ * that keep a resent transaction from being applied twice.
+ */
 export interface Plan {
   readonly transaction: Transaction
   readonly compares: readonly Compare[]
   readonly operations: readonly RequestOperation[]
-  /** The reads of the failure branch: the versions of the compared keys, then the sequences. */
+  /**
+   * The reads that etcd runs if a comparison fails: the compared keys, for their versions, and then the counter of each
+   * sequence that the transaction appends to.
+   */
   readonly reads: readonly RequestOperation[]
   readonly numbering: Numbering
 }
 
-/** `ttlLease` returns the lease id for a TTL. `existed`: whether puts must report if their key existed. */
+/**
+ * Translates a Dure transaction to etcd comparisons and operations. `ttlLease` returns the lease id for a TTL, and
+ * `existed` says whether puts must report if their key existed.
+ */
 export function planOf(
   transaction: Transaction,
   keys: Keys,
@@ -63,7 +72,10 @@ export function planOf(
   }
 }
 
-/** Compares that each row is unchanged, and that nothing in the range is newer than the newest row. */
+/**
+ * Builds the etcd comparisons that prove a range unchanged: each row that was read still has its version, and no key in
+ * the range is newer than the newest of those rows.
+ */
 function comparesOfRange({ from, to, rows }: RangeComparison, keys: Keys): Compare[] {
   const compares = rows.map(({ key, version }): Compare => {
     return { target: 'mod-revision', key: keys.toEtcdKey(key), equals: version }
@@ -88,7 +100,10 @@ function leaseOf({ ttlMs, lease }: Expiry, ttlLease: (ttlMs: number) => number):
   return engineId
 }
 
-/** Whether there is room for the deduplication guard, which is one more comparison and one more operation. */
+/**
+ * Whether the transaction stays within etcd's size limit after adding the one comparison and one put that keep it from
+ * being applied twice.
+ */
 export const fitsGuard = (plan: Plan): boolean => {
   const compares = plan.compares.length + 1
   if (compares > OPERATIONS_MAX) return false
@@ -96,7 +111,10 @@ export const fitsGuard = (plan: Plan): boolean => {
   return compares + OPERATIONS_MAX / 2 <= OPERATIONS_MAX
 }
 
-/** Appends the guard to the operations, nesting them in sub-transactions if there would be too many. */
+/**
+ * Returns the plan's operations followed by `guard`, the put that records the write for deduplication. If that would
+ * exceed etcd's operation limit, the plan's operations are nested in sub-transactions.
+ */
 export function withGuard(plan: Plan, guard: RequestOperation): RequestOperation[] {
   const { operations } = plan
   if (operations.length < OPERATIONS_MAX) return [...operations, guard]
@@ -120,7 +138,10 @@ export function existedOf(responses: readonly ResponseOperation[], count: number
   return existed.slice(0, count)
 }
 
-/** The versions in the failed branch, in the order of the comparisons. */
+/**
+ * Extracts the current version of each compared key, in order, from the reads that etcd ran because a comparison
+ * failed.
+ */
 export const foundOf = (responses: readonly ResponseOperation[]): Version[] =>
   responses.map(
     (response) => (response.kind === 'range' ? (response.pairs[0]?.modRevision ?? 0) : 0) as Version,

@@ -14,9 +14,12 @@ interface LastNumber {
   readonly revision: number
 }
 
-/** The numbers that a transaction's appends get, unless another commit appends to their sequences first. */
+/**
+ * The sequence numbers guessed for a transaction's appends. They hold unless another commit appends to one of the same
+ * sequences first.
+ */
 export interface Numbering {
-  /** For each operation, the last number of an append, else 0. */
+  /** For each operation, the last sequence number that it takes if it is an append, or else 0. */
   readonly numbers: readonly number[]
   readonly sequences: readonly Sequence[]
 }
@@ -45,8 +48,8 @@ export class Sequences {
   }
 
   /**
-   * Runs the commits of each sequence one at a time. If they were sent concurrently, all but one would have
-   * to be resent.
+   * Runs this store's commits that append to the same sequence one at a time. Concurrent commits would guess the same
+   * sequence numbers, so all but one would have to be resent.
    */
   async serialized<Result>(
     call: Call,
@@ -87,7 +90,7 @@ export class Sequences {
     return { numbers, sequences: [...sequences.values()] }
   }
 
-  /** Records that a commit with this numbering succeeded at `revision`. */
+  /** Updates the cached last number of each sequence after a commit that appended to it succeeded at `revision`. */
   recordCommit({ sequences }: Numbering, revision: number): void {
     for (const { name, last } of sequences) this.#remember(name, { last, revision })
   }

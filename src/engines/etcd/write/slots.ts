@@ -7,9 +7,12 @@ import type { KeptLease, LeaseKeeper } from '../lease/lease-keeper.ts'
 import type { Rpc } from '../rpc.ts'
 import { type Compare, encodeTransaction, type RequestOperation } from '../wire/key-value-messages.ts'
 
-/** How long a store may be disconnected before etcd forgets which of its writes were applied. */
+/**
+ * The TTL of the etcd lease that holds a store's write-deduplication keys. A store that is disconnected for longer can
+ * no longer find out which of its unanswered writes were applied.
+ */
 const SESSION_TTL_MS = 60_000
-/** The number of slots created at first. Each allows one write in flight. */
+/** The number of deduplication slots (etcd keys) that a store creates at first. Each write in flight occupies one. */
 const INITIAL_SLOTS = 16
 const SLOTS_ADDED = 64
 const SLOTS_MAX = 1_024
@@ -17,18 +20,20 @@ const OPEN_TIMEOUT_MS = 5_000
 const RETRY_DELAY_MS = 20
 
 /**
- * A deduplication slot, used by one write at a time. Its key holds the number of the last write through it,
- * and a write applies only if its own number is higher. So a write is applied at most once, and not at all if
- * it arrives after the slot was reused or its session expired.
+ * A deduplication slot: an etcd key that one write at a time uses to make its retries safe. Writes are numbered, the
+ * key holds the number of the last write that used it, and a write applies only if its own number is higher. So a write
+ * is applied at most once, and not at all if it arrives after the slot was reused or the slot's lease expired.
  */
 export interface Slot {
   readonly session: Session
   readonly key: Uint8Array
-  /** The number of the write that holds the slot, which is higher than all earlier numbers in the session. */
+  /**
+   * The number of the write that is using the slot. It is higher than that of every earlier write in the same session.
+   */
   number: Uint8Array
 }
 
-/** The slots of one store, which share one etcd lease. */
+/** A set of deduplication slots that are attached to one etcd lease, and so expire together. */
 interface Session {
   readonly name: string
   readonly lease: number
@@ -48,13 +53,17 @@ export const take = ({ key, number, session }: Slot): RequestOperation => ({
 })
 
 /**
- * Fences off a write, so that no delayed attempt can apply it. The value sorts between the write's number and
- * the next one, so that a retry after a lost response does not mistake it for the write.
+ * Returns the put that fences off the slot's current write, so that no delayed attempt can apply it. The value put
+ * sorts between that write's number and the next one, so that a retry after a lost response does not mistake the fence
+ * for the write itself.
  */
 export const fenceOff = (slot: Slot): RequestOperation =>
   take({ ...slot, number: Buffer.concat([slot.number, Buffer.of(1)]) })
 
-/** The slots of one store. They are created on the first write, and more are added as concurrency grows. */
+/**
+ * The pool of one store's deduplication slots. They are created on the first write, and more are added as more writes
+ * run concurrently.
+ */
 export class Slots {
   readonly #rpc: Rpc
   readonly #keys: Keys
@@ -117,7 +126,10 @@ export class Slots {
     else waiting(slot)
   }
 
-  /** Called when etcd no longer has the session's slots. Its writes in flight can no longer be applied. */
+  /**
+   * Abandons a session whose lease, and with it its deduplication slots, etcd no longer has. The session's writes in
+   * flight can no longer be applied.
+   */
   lost(session: Session): void {
     if (session.isLost) return
     session.isLost = true
@@ -126,7 +138,7 @@ export class Slots {
     if (this.#waiters.size > 0) this.#grow()
   }
 
-  /** Removes the slots from etcd, if it responds. */
+  /** Removes the store's deduplication slots from etcd. If etcd does not respond, they expire with their lease. */
   async close(call: Call): Promise<void> {
     const session = this.#session
     if (session === undefined) return
@@ -149,10 +161,11 @@ export class Slots {
       },
       (error: unknown) => {
         this.#growing = undefined
-        // The waiting writes can use the existing slots as those are released.
+        // Creating more slots failed. If some slots exist, ignore the error: the waiting writes get them as they are
+        // released.
         if (this.#session !== undefined && this.#session.slots > 0) return
         const told = error instanceof DureError ? error : new DureError('unavailable', String(error))
-        // None of the waiting writes has been sent.
+        // Fail every write that is waiting for a slot. None of them has been sent, so they certainly had no effect.
         for (let size = this.#waiters.size; size > 0; size--) this.#waiters.shift()!(told)
       },
     )
@@ -176,7 +189,8 @@ export class Slots {
       await this.#rpc.request(call, '/etcdserverpb.KV/Txn', message)
     } catch (error) {
       if (!(error instanceof DureError) || error.code !== 'lease-lost') throw error
-      // The session has ended, so the waiting writes get slots of the next one.
+      // The lease of these deduplication slots has expired. Abandon them, so that waiting writes get slots under a new
+      // lease.
       return this.lost(session)
     }
     session.slots += count

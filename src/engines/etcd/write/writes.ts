@@ -44,11 +44,11 @@ const idempotencyKeyReused = (): DureError =>
   )
 
 /**
- * `outrun`: the write was not applied and never will be, because another commit appended to its sequences
- * first.
+ * The result of a write. `outrun` means that another commit appended to one of the same sequences first, so the write
+ * was not applied and never will be with the sequence numbers that it guessed.
  */
 type Outcome = CommitResult | 'outrun'
-/** `session-gone`: the slot no longer exists, because its session expired. */
+/** The result of one attempt of a write. `session-gone` means that the write's deduplication slot has expired. */
 type Attempt = Outcome | 'session-gone'
 
 /**
@@ -70,7 +70,7 @@ export class Writes {
     this.#sequences = new Sequences(keys)
   }
 
-  /** `existed`: whether puts must report if their key existed. */
+  /** Commits a transaction. `existed` says whether its puts must report if their key existed before. */
   async commit(call: Call, transaction: Transaction, existed: boolean): Promise<CommitResult> {
     const appends = transaction.operations.filter((operation) => operation.kind === 'append')
     const commit = async (): Promise<CommitResult> => {
@@ -147,8 +147,8 @@ export class Writes {
     const failed = this.#failed(call, plan, answer.responses.slice(1))
     if (failed === 'outrun' || !call.isOutcomeUnknown) return failed
 
-    // An earlier attempt may still be in flight, and the comparisons may hold when it arrives. Fence it off
-    // first.
+    // The comparisons failed for this attempt, but an earlier attempt may still be in flight, and they may hold when it
+    // arrives. Fence that attempt off before reporting the failure.
     const shut = await this.#send(
       call,
       { compares: [isFree(slot)], success: [fenceOff(slot)], failure: [readSlot] },
@@ -162,7 +162,10 @@ export class Writes {
     return madeSince === 'gone' ? 'session-gone' : this.#committedBefore(call, plan, madeSince)
   }
 
-  /** Sends a transaction that is too large for the deduplication guard, without retries. */
+  /**
+   * Sends a transaction that is too large to also hold the deduplication comparison and put. It is therefore never
+   * retried.
+   */
   async #commitUnguarded(call: Call, plan: Plan): Promise<Outcome> {
     const { compares, operations, reads } = plan
     const message = encodeTransaction({ compares, success: operations, failure: reads })
@@ -173,8 +176,8 @@ export class Writes {
   }
 
   /**
-   * The idempotency key's record determines the outcome for every client that sends the same request before
-   * it expires.
+   * Commits a transaction that has an idempotency key. The outcome is stored under that key, so every client that sends
+   * the same request before the key expires gets the same outcome.
    */
   async #commitIdempotently(
     call: Call,
@@ -197,7 +200,8 @@ export class Writes {
     const read: RequestOperation = { kind: 'range', key }
     let { revision, refusals } = noRecord
     for (;;) {
-      // Require the record to be unchanged, so that an attempt that arrives after a later request fails.
+      // Require the idempotency record to be unchanged since it was read, so that a delayed attempt fails if another
+      // request with the same key has run in the meantime.
       const isUnchanged: Compare = { target: 'mod-revision', key, equals: revision }
       const answer = await this.#send(
         call,
@@ -211,7 +215,8 @@ export class Writes {
       if (answer.succeeded) return this.#committed(answer, plan)
       let there = pairOf(answer.responses[0])
       if ((there?.modRevision ?? 0) === revision) {
-        // Record the failed comparisons before reporting them, so that no later attempt can succeed.
+        // Store the failure in the idempotency record before reporting it, so that no later attempt of the request can
+        // succeed.
         const failed = this.#failed(call, plan, answer.responses.slice(1))
         if (failed === 'outrun' || failed.committed) return failed
         const { found } = failed
@@ -233,8 +238,8 @@ export class Writes {
       if (record.committed !== undefined && equalBytes(record.committed, fingerprint)) {
         return this.#committedBefore(call, plan, there.modRevision, record.numbers)
       }
-      // No earlier attempt of this call was applied, or still can be. Otherwise the record would be the one that the
-      // attempt wrote, or the one that it expected to find.
+      // The idempotency record has changed, and not by a commit of this request. So no earlier attempt of this call was
+      // applied, and none can be any more, because each requires the record to be unchanged.
       call.isOutcomeUnknown = false
       const refusal = record.refusals.find((request) => equalBytes(request.fingerprint, fingerprint))
       if (refusal !== undefined) return { committed: false, found: refusal.found }
@@ -281,7 +286,10 @@ export class Writes {
     }
   }
 
-  /** One lease for each time to live of the transaction, and for its idempotency key. */
+  /**
+   * Gets an etcd lease for each distinct TTL in the transaction, and one for its idempotency key. The map's keys are
+   * TTLs.
+   */
   async #leasesFor(call: Call, { operations, idempotencyKey }: Transaction): Promise<Map<number, TtlLease>> {
     const leases = new Map<number, TtlLease>()
     for (const operation of operations) {
@@ -295,7 +303,10 @@ export class Writes {
     return leases
   }
 
-  /** After a slow put, renews the TTL leases before acknowledging it, so that the full TTL counts from now. */
+  /**
+   * Ensures that values put with a TTL live for all of it: if the put was slow, renews their leases before the write is
+   * acknowledged. Throws `timeout` if a renewal fails.
+   */
   async #confirm(
     call: Call,
     { operations }: Transaction,
@@ -331,7 +342,8 @@ export class Writes {
     if (!isOutrun || comparisons.some(({ version }, i) => version !== versions[i])) {
       return { committed: false, found: versions }
     }
-    // A sequence's revision never decreases, so no attempt in flight can be applied either.
+    // Another commit appended to the sequence first. The revision of the sequence's key never decreases, so the
+    // comparison of that revision also fails for any earlier attempt that is still in flight.
     call.isOutcomeUnknown = false
     return 'outrun'
   }
@@ -347,11 +359,14 @@ export class Writes {
   }
 }
 
-/** Undefined when it appends nothing. */
+/** Returns the sequence number of each of the plan's operations, or undefined if the transaction has no appends. */
 const numbersOf = ({ numbering }: Plan): readonly number[] | undefined =>
   numbering.sequences.length > 0 ? numbering.numbers : undefined
 
-/** The revision at which the slot's write was applied, `not` if it was not, or `gone` if the slot has expired. */
+/**
+ * Determines from a read of a deduplication slot whether the write that uses it was applied. Returns the write's
+ * revision, `not` if it was not applied, or `gone` if the slot has expired.
+ */
 function outcomeFromSlot(slot: Slot, response: ResponseOperation | undefined): number | 'not' | 'gone' {
   const pair = pairOf(response)
   if (pair === undefined) return 'gone'

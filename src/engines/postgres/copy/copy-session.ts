@@ -46,7 +46,7 @@ export class CopySession {
       let client: Client | undefined
       try {
         client = await server.connect()
-        // The next statement reports a broken connection.
+        // Ignore connection errors here, so that they do not crash the process. The next statement reports them.
         client.on('error', () => {})
         await client.query(SETTINGS)
         const { rows } = await client.query('select pg_is_in_recovery() as is_replica')
@@ -61,7 +61,9 @@ export class CopySession {
     throw serverError(withoutSecrets(address.url), cause)
   }
 
-  /** Throws the errors of the driver, with their SQLSTATE. */
+  /**
+   * Runs a statement and returns its rows. Errors of the driver are thrown untranslated, so they keep their SQLSTATE.
+   */
   readonly run = async (text: string, values: readonly unknown[] = []): Promise<readonly Row[]> =>
     (await this.#client.query(text, [...values])).rows
 
@@ -81,13 +83,19 @@ export class CopySession {
     return (await this.number('select count(to_regclass($1))', [`${this.schema}.${name}`])) > 0
   }
 
-  /** Counts the rows of a table that earlier revisions of the schema lack. */
+  /**
+   * Counts the rows of a table that meet `condition`. Returns 0 if the table is missing, as in older revisions of the
+   * schema.
+   */
   async count(table: string, condition = 'true'): Promise<number> {
     if (!(await this.hasTable(table))) return 0
     return this.number(`select count(*) from ${this.schema}.${table} where ${condition}`)
   }
 
-  /** The sequences, and the rows without a lease that meet `condition`, in pages of bounded size. */
+  /**
+   * Yields the store's records in pages of bounded size: first the sequence counters, then the rows that meet the SQL
+   * `condition` and are not attached to a lease.
+   */
   async *records(condition: string): AsyncGenerator<StoreRecord[]> {
     for await (const rows of this.#pages('sequence', 'key, last', '0', 'true'))
       yield rows.map(({ key, last }) => ({ kind: 'sequence', key: key as Uint8Array, last: Number(last) }))

@@ -9,8 +9,8 @@ import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
 import { UNFINISHED_FORMAT } from './unfinished-copy.ts'
 
 /**
- * How long to wait for other clients to disconnect. A client that has just closed stays registered as the expirer for
- * up to 3 seconds.
+ * How long to wait for other clients of the target schema to disconnect. A client that has just closed may stay
+ * registered for up to 3 seconds as the one that removes expired rows.
  */
 const DISCONNECT_MS = 4_000
 const POLL_MS = 100
@@ -25,7 +25,7 @@ const POLL_MS = 100
 export class PostgresSink {
   readonly #session: CopySession
   readonly #schemaName: string
-  /** Rows without a TTL up to this key are there already. */
+  /** When an interrupted copy is resumed, the last key that it wrote. Rows without a TTL up to this key are skipped. */
   #resumeAfter: Uint8Array | undefined
   #commitsAtBegin = 0
 
@@ -34,7 +34,10 @@ export class PostgresSink {
     this.#schemaName = schemaName
   }
 
-  /** Writes nothing. Errors: `invalid` if the schema has data, or another copy is filling it. */
+  /**
+   * Connects to the schema that a copy will fill, without writing to it. Errors: `invalid` if the schema has data, or
+   * another copy is filling it.
+   */
   static async open(address: SchemaAddress): Promise<PostgresSink> {
     const session = await CopySession.open(address)
     const sink = new PostgresSink(session, address.schema)
@@ -53,7 +56,10 @@ export class PostgresSink {
     }
   }
 
-  /** Returns the number of rows kept from an interrupted copy of the same data. Those of other data are removed. */
+  /**
+   * Prepares the schema for a copy of the data that `fingerprint` identifies. Rows left by an interrupted copy are kept
+   * if they are from the same data, and removed otherwise. Returns the number of rows kept.
+   */
   async begin(fingerprint: string): Promise<number> {
     const session = this.#session
     const { schema } = session
@@ -64,7 +70,8 @@ export class PostgresSink {
       await this.#requireEmpty()
       const [state] = await session.query(`select history, commits from ${schema}.state`)
       this.#commitsAtBegin = Number(state!.commits)
-      // Rows with a TTL are written again, because some may have expired in the source since.
+      // When resuming a copy, remove the rows with a TTL so that they are copied again: some may have expired in the
+      // source since. Remove all rows if they came from other data.
       await this.#remove(state!.history === fingerprint ? 'due is not null' : 'true')
       await session.query(`update ${schema}.state set format = ${UNFINISHED_FORMAT}, history = $1`, [
         fingerprint,
@@ -102,12 +109,15 @@ export class PostgresSink {
     )
   }
 
-  /** Reads back everything, including the rows whose TTL has passed meanwhile. */
+  /** Reads back all copied records, including rows whose TTL has passed since they were copied. */
   records(): AsyncIterable<readonly StoreRecord[]> {
     return this.#session.records('true')
   }
 
-  /** Lets programs open the schema. Its versions and fencing tokens continue above `counter`. */
+  /**
+   * Marks the copy as complete, so that programs can open the schema. New versions and fencing tokens start above
+   * `counter`.
+   */
   async finish(counter: number): Promise<void> {
     const session = this.#session
     const { schema } = session
@@ -183,7 +193,10 @@ export class PostgresSink {
     }
   }
 
-  /** A failure leaves the transaction to be rolled back by `close`. */
+  /**
+   * Calls `run` in a transaction that holds the schema's commit lock. If it fails, the transaction is rolled back by
+   * `close`.
+   */
   async #locked(run: () => Promise<void>): Promise<void> {
     const lockKey = lockKeySql(`'${this.#schemaName}'`)
     await this.#session.query(

@@ -9,8 +9,9 @@ import { CopySession, type SchemaAddress } from './copy-session.ts'
 import { UNFINISHED_FORMAT, unfinishedCopy } from './unfinished-copy.ts'
 
 /**
- * Reads a schema of any revision from a repeatable-read transaction. Its only write is to apply the staged rows. With
- * `includesExpired`, it also yields the expired rows that no client has removed yet, which reads can still return.
+ * Opens a schema of any revision as the source of a copy, and reads it from one repeatable-read transaction. Its only
+ * write is to first apply the pending writes in the table `staged`. With `includesExpired`, it also yields the expired
+ * rows that no client has removed yet, which reads can still return.
  */
 export async function openPostgresSource(
   address: SchemaAddress,
@@ -22,7 +23,8 @@ export async function openPostgresSource(
     async snapshot() {
       if (isInTransaction) await session.query('rollback')
       await requireStore(session)
-      // A staged row is a committed write that no client has applied yet.
+      // The table `staged` holds writes that SQL transactions have committed but no client has applied yet. An empty
+      // commit applies them, so that the copy includes them.
       if ((await session.count('staged')) > 0)
         await session.query(`select ${session.schema}.commit(gen_random_uuid(), 1, '[]')`)
       await session.query('begin isolation level repeatable read read only')
@@ -50,7 +52,8 @@ async function snapshotOf(session: CopySession, includesExpired: boolean): Promi
   const { schema } = session
   const failures = await session.count('staged_failure')
   return {
-    // The token of a lease is its id.
+    // The highest version or fencing token issued so far. Versions are commit numbers, and fencing tokens are lease
+    // ids.
     counter: await session.number(
       `select greatest(commits, pg_sequence_last_value('${schema}.lease_id_seq')) from ${schema}.state`,
     ),
@@ -67,7 +70,7 @@ async function snapshotOf(session: CopySession, includesExpired: boolean): Promi
 async function activityIn(session: CopySession): Promise<string[]> {
   const leases = await session.count('lease', 'due > now()')
   const expirers = await session.count('expirer', 'due > now()')
-  // This includes prepared transactions.
+  // Count the open transactions, including prepared ones, that have written to the table `staged`.
   const staging = await session.number(
     `select count(*) from pg_locks where relation = to_regclass($1) and mode = 'RowExclusiveLock'
       and database = (select oid from pg_database where datname = current_database())`,

@@ -3,16 +3,16 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 
-// An engine does not import blocks, so the limits and the row format of queues are repeated here.
-// test/engines/postgres-add-job.test.ts compares both with those of `queue.add`.
+// Engines must not import the queue's code, so its size limits and row format are repeated in this file.
+// test/engines/postgres-add-job.test.ts checks that they match those of `queue.add`.
 const DATA_BYTES_MAX = 1_000_000
 const KEY_CHARACTERS_MAX = 256
 const PRIORITY_MAX = 9
 const DELAY_DAYS_MAX = 1_000 * 365
 
 /**
- * The number of clients that are notified of a staged job. One is enough to apply it. The second covers a
- * registration whose process has died.
+ * The number of Dure clients that `add_job` notifies, so that one of them moves the new job from the table `staged` to
+ * its queue. One would be enough; the second covers a client that is still registered although its process has died.
  */
 const NOTIFIED_CLIENTS = 2
 

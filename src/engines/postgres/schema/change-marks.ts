@@ -1,17 +1,24 @@
 import { INDEX_KEYSPACE } from '../../../ports/key-value/change-marks.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 
-/** A constant of type bytea. Hexadecimal digits do not depend on the server's string settings. */
+/**
+ * Returns an SQL expression for `text` as bytea. It uses hexadecimal, which does not depend on the server's string
+ * settings.
+ */
 const bytes = (text: string): string => `decode('${Buffer.from(text).toString('hex')}', 'hex')`
 
-/** Whether a key is one of Dure's own, which are never tracked. */
+/**
+ * Returns an SQL condition that is true for Dure's internal keys, which start with `+` and never have secondary
+ * indexes.
+ */
 export const isReservedSql = (key: string): string => `get_byte(${key}, 0) = ${'+'.charCodeAt(0)}`
 
 /**
- * A fragment of `apply`: marks the foreign writes of the commit `at_commit` (`ports/key-value/change-marks.ts`). It
+ * A fragment of the SQL function `apply`. For each row that the commit `at_commit` wrote without updating the row's
+ * secondary indexes, it writes a change mark so that the row gets reindexed (`ports/key-value/change-marks.ts`). It
  * expects the keys of the operations in `operation_keys`, and the number of the commit's changes in `place`.
  *
- * `tracked` and `untracked` remember the keyspaces that the batch has looked up, so each costs one index probe per batch.
+ * The variables `tracked` and `untracked` cache which keyspaces have indexes, so each costs one index probe per batch.
  */
 export const changeMarksSql = (schema: string): string => `
       for i in 1 .. cardinality(operation_keys) loop

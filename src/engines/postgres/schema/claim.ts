@@ -3,8 +3,9 @@ import { isReservedSql } from './change-marks.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
- * A fragment of `apply`: runs the claim in `request`, whose comparisons hold, and sets `result`. The result has only the
- * number of rows of each selection, so that the client's row stays small. A claim that moves nothing writes nothing.
+ * A fragment of the SQL function `apply`. It runs the claim in `request` (selecting rows, such as due jobs, and moving
+ * them to new keys) after its comparisons have passed, and sets `result`. The result has only the number of rows of
+ * each selection, because it is stored for retries and should stay small. A claim that moves nothing writes nothing.
  */
 export const claimSql = (schema: string): string => `
       declare

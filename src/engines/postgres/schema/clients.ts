@@ -1,8 +1,17 @@
-/** A registered range that is not renewed within this time belongs to a dead process. */
+/**
+ * How long a client's registration of a watched key range lasts. If it is not renewed in time, the client is presumed
+ * dead.
+ */
 export const REGISTRATION_TTL_MS = 180_000
-/** The payload of a notification that asks a client to apply the staged rows. Any other payload is the id of a range. */
+/**
+ * The NOTIFY payload that asks a client to apply the writes waiting in the table `staged`. Any other payload is the id
+ * of a watched range that has changed.
+ */
 export const STAGED_NOTIFICATION = 'staged'
-/** The term of the expirer and of its standby. Each renews it when half has passed. */
+/**
+ * How long a client keeps its role as the expirer (the client that removes expired rows) or as the expirer's standby.
+ * Each renews its role when half of this time has passed.
+ */
 const TERM_MS = 3_000
 /**
  * Turns off synchronous commit for one transaction. Otherwise even a transaction that writes only unlogged tables waits

@@ -7,7 +7,10 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
 import { stagingSql } from './staging.ts'
 import { submitFunctionSql } from './submit-function.ts'
 
-/** The functions that commit. `schema` is a quoted identifier, and `name` is the same as a string literal. */
+/**
+ * Returns the SQL that creates the functions which apply commits. `schema` is the schema's name as a quoted identifier,
+ * and `name` is that name as a string literal.
+ */
 export const commitFunctionSql = (schema: string, name: string): string => `
 ${lockFunctionSql(schema, name)}
 ${stagingSql(schema)}

@@ -3,7 +3,10 @@
 /** Maximum number of rows that one commit removes from one table, so that a backlog never holds the lock for long. */
 export const REMOVED_ROWS_MAX = 5_000
 
-/** Removes expired leases with all their keys, and the entries whose time to live ended first, as a commit of its own. */
+/**
+ * Returns SQL that removes expired leases with all their keys, and the expired entries, oldest first. The removal is
+ * recorded as a commit of its own.
+ */
 export const expireSql = (schema: string): string => `
   -- Expiry comes first, so that requests are not compared with expired rows.
   if exists (select from ${schema}.lease where due <= now_at) or exists (select from ${schema}.entry where due <= now_at) then
@@ -20,8 +23,9 @@ export const expireSql = (schema: string): string => `
   end if;`
 
 /**
- * Removes old changes, idempotency records and client rows, once a minute. A new row in `moment` marks the clean-up as
- * complete; until then, each commit continues it.
+ * Returns SQL that removes old change feed rows, idempotency records and client rows, once a minute. It removes a
+ * limited number per commit, and inserts a row into the table `moment` when none are left; until then, each commit
+ * continues.
  */
 export const cleanUpSql = (schema: string): string => {
   const remove = (table: string, condition: string): string => `
@@ -48,9 +52,10 @@ export const cleanUpSql = (schema: string): string => {
 }
 
 /**
- * Notifies the listeners that registered a range with a change after `first_commit`. It sends nothing if there are none,
- * because any NOTIFY wakes every listening session of the database, whatever its channel. The prefixes of a key are
- * those of `prefixOf` in registrations.ts. Keys are grouped by the longest of them. PostgreSQL drops duplicate notifications.
+ * Returns SQL that notifies the clients that watch a range with a change after `first_commit`. It sends nothing if
+ * there are none, because any NOTIFY wakes every listening session of the database, whatever its channel. Watched
+ * ranges are looked up by key prefix, as computed by `prefixOf` in registrations.ts, and the changed keys are grouped
+ * by their longest such prefix. PostgreSQL drops duplicate notifications.
  */
 export const notifySql = (schema: string): string => `
     perform pg_notify(interested.channel, interested.id::text) from (

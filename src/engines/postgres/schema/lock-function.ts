@@ -39,7 +39,8 @@ $function$;
 `
 
 /**
- * Makes PREPARE TRANSACTION fail, which PostgreSQL refuses after NOTIFY. A prepared transaction would keep the lock until
- * its coordinator decides, and Dure's coordinator needs the lock to record that decision.
+ * Makes a later PREPARE TRANSACTION fail, by sending a NOTIFY: PostgreSQL cannot prepare a transaction that has
+ * notified. A prepared transaction would keep the store's write lock until its coordinator decides, and Dure's
+ * coordinator needs that lock to record the decision.
  */
 export const FORBID_PREPARE_SQL = `perform pg_notify('dure_holds_lock', '');`

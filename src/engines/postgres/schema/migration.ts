@@ -12,7 +12,10 @@ const INSUFFICIENT_PRIVILEGE = '42501'
 
 const lockKey = (name: string): string => `hashtextextended('dure ${name}', 0)`
 
-/** 0 if the schema is missing. The first revision had no comment. */
+/**
+ * Returns an SQL expression for the schema's revision, which is stored as the comment of the function `commit`. It is 0
+ * if the schema is missing, and 1 if the function has no comment.
+ */
 const revisionSql = (name: string): string => `case when to_regclass('"${name}".state') is null then 0
   else coalesce(obj_description(to_regprocedure('"${name}".commit(uuid, bigint, jsonb)'), 'pg_proc'), '1')::int end`
 
@@ -42,7 +45,10 @@ export const migrationScript = (name: string, role: string | undefined): string 
 ${lockSql(name, 10_000, 500)}
 ${schemaSql(`"${name}"`, `'${name}'`)}${role === undefined ? '' : grantsSql(name, role)}`
 
-/** The privileges of a role that uses the store without owning it. They extend to the tables of later revisions. */
+/**
+ * Returns the GRANT statements for a role that uses the store without owning its schema. They also cover tables that
+ * later migrations add.
+ */
 export function grantsSql(name: string, role: string): string {
   const [schema, to] = [`"${name}"`, `to "${role.replaceAll('"', '""')}"`]
   const privileges = {

@@ -4,7 +4,10 @@
 const SET_BASED_COMPARISONS_MIN = 3
 const SET_BASED_OPERATIONS_MIN = 6
 
-/** Sets `holds` and `found_versions`. */
+/**
+ * Returns SQL that evaluates a commit's comparisons. It sets the variable `holds` to whether all of them pass, and
+ * `found_versions` to the current versions of the compared keys.
+ */
 export const compareSql = (schema: string): string => `
     holds := true;
     found_versions := '{}';
@@ -40,7 +43,10 @@ export const compareSql = (schema: string): string => `
         ) as present;
     end loop;`
 
-/** Applies the operations as the commit `at_commit`, and sets `result`, `operation_keys` and `place`. */
+/**
+ * Returns SQL that applies a request's operations under the commit number `at_commit`. It sets the variables `result`
+ * (the response), `operation_keys` (the keys written) and `place` (the number of changes added to the feed).
+ */
 export const operationsSql = (schema: string): string => `
       parts := request->'operations';
       has_numbers := parts @? '$[*].count';
@@ -55,7 +61,10 @@ export const operationsSql = (schema: string): string => `
 const OVERWRITE = `on conflict (key) do update
   set value = excluded.value, version = excluded.version, due = excluded.due, lease = excluded.lease`
 
-/** The operations of a commit have distinct keys, so their order matters only in the feed. A null value is a deletion. */
+/**
+ * Returns SQL that applies all operations of a commit in one statement. Their keys are distinct, so their order matters
+ * only in the change feed. A null value is a deletion.
+ */
 const setBasedSql = (schema: string): string => `
         with operation as materialized (
           select ordinal, decode(item->>'key', 'base64') as key, decode(item->>'value', 'base64') as value,

@@ -1,7 +1,10 @@
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
-/** The function behind `short-ranges.ts`. `schema` is a quoted identifier. */
+/**
+ * Returns the SQL that creates `read_ranges`, which reads several short key ranges in one call (see `short-ranges.ts`).
+ * `schema` is a quoted identifier.
+ */
 export const rangeFunctionSql = (schema: string): string => `
 -- Returns the rows of several ranges from one snapshot, each with the index of its range. If a range is strong and
 -- overlaps a staged row, it gets one row without a key instead.

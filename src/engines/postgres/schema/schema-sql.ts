@@ -6,9 +6,12 @@ import { rangeFunctionSql } from './range-function.ts'
 import { tablesSql } from './tables.ts'
 import { timelineSql } from './timeline.ts'
 
-/** The layout of the stored data. A release refuses a schema with another format. */
+/** The version number of the stored data's layout. A release of Dure refuses to open a schema with another number. */
 export const FORMAT = 1
-/** The revision of the tables and functions, stored as the comment of `commit`. Increment it in each release that changes them. */
+/**
+ * The revision of the tables and functions, stored as the comment of the SQL function `commit`. Increment it in each
+ * release that changes them.
+ */
 export const REVISION = 6
 
 /**

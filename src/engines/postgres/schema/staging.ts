@@ -1,14 +1,21 @@
 import { FORBID_PREPARE_SQL } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 
-/** The work of one step of a drain, in operations. 4 KiB of data count as one more operation. */
+/**
+ * The maximum work per step when applying the writes that wait in the table `staged`. Each operation counts as 1, and
+ * so does each 4 KiB of data. The write lock is released between steps.
+ */
 const DRAIN_COST_MAX = 2_000
-/** The SQLSTATE with which COMMIT fails if a claim was lost. */
+/**
+ * The SQLSTATE with which the application's COMMIT fails if a claim that it depends on, such as a worker's claim of a
+ * job, has been lost.
+ */
 const CLAIM_LOST = 'DU001'
 
 /**
- * Makes every client's expiry poll call the commit function, which drains. This covers an application that dies right
- * after its COMMIT, and works with clients of earlier releases too. The row is a lease that has already expired.
+ * Returns SQL that ensures that staged writes get applied even if the application dies right after its COMMIT. It
+ * inserts a lease that has already expired. Any client's poll for expired rows then calls the commit function, which
+ * first applies the staged writes. This works with clients of earlier releases too.
  */
 export const requestDrainSql = (schema: string): string =>
   `insert into ${schema}.lease (ttl, due) values ('0', clock_timestamp());`

@@ -1,6 +1,9 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 
-/** An upper bound for a range that has none, so that one cached plan serves both kinds. */
+/**
+ * An SQL value that sorts after every possible key. It is used as the upper bound of an unbounded range, so that one
+ * cached plan serves bounded and unbounded ranges.
+ */
 export const AFTER_ALL_KEYS = `decode(repeat('ff', ${limits.keyBytesMax + 1}), 'hex')`
 
 /** The tables and indexes of the store. `schema` is a quoted identifier. */

@@ -1,7 +1,13 @@
-/** Versions and fencing tokens advance by this much after a failover: more than the old primary can have issued without replicating them. */
+/**
+ * How far version numbers and fencing tokens jump ahead after a failover. It is more than the old primary can have
+ * issued without replicating them, so no number is issued twice.
+ */
 const FAILOVER_LEAP = 10_000_000_000
 
-/** Failover detection. `schema` is a quoted identifier, and `name` is the same as a string literal. */
+/**
+ * Returns the SQL for the table and functions that detect a failover of the PostgreSQL server. `schema` is the schema's
+ * name as a quoted identifier, and `name` is that name as a string literal.
+ */
 export const timelineSql = (schema: string, name: string): string => `
 -- One row for each primary. Commits between "after" and "until" were lost in a failover, or never existed.
 create table if not exists ${schema}.timeline (id int not null, after bigint not null, until bigint primary key);

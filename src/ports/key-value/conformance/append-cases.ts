@@ -150,7 +150,7 @@ export const appendCases: readonly ConformanceCase[] = [
         const writing = Promise.all(Array.from({ length: clients }, (_, client) => append(client))).finally(
           () => (isOver = true),
         )
-        // The rejection is rethrown below, after the reader has stopped.
+        // Avoid an unhandled rejection if a writer fails. Its error is rethrown below, after the reader has stopped.
         writing.catch(() => undefined)
         const seen: number[] = []
         const readOn = async () => {

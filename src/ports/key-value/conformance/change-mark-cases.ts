@@ -23,13 +23,16 @@ interface Tracked {
   readonly context: ConformanceContext
   readonly store: KeyValueStore
   readonly keys: IndexKeys
-  /** The store key of a row of the tracked keyspace. */
+  /** Returns the full store key of the row `name` in the test's indexed keyspace. */
   key(name: string): Uint8Array
-  /** The names of the marked rows. */
+  /** Returns the names of the rows that have a change mark, which means that they must be reindexed. */
   marked(): Promise<string[]>
 }
 
-/** A case on a tracked keyspace. Its index rows lie outside the case's prefix, so they are removed afterwards. */
+/**
+ * Builds a test case that runs on a keyspace with index definitions, so that the engine marks writes to it. The index
+ * rows lie outside the case's key prefix, so they are removed afterwards.
+ */
 const tracked = (name: string, run: (tracked: Tracked) => Promise<void>): ConformanceCase => ({
   name,
   guarantee: 'change tracking: a commit marks the rows that it writes without maintaining their indexes',
@@ -91,7 +94,8 @@ export const changeMarkCases: readonly ConformanceCase[] = [
     await store.delete(other)
     expectEqual((await store.get(neighbour.mark(one))).exists, false, 'whether another keyspace has a mark')
     await store.delete(keys.definitions)
-    // An engine may apply these in one batch, in which the keyspace becomes tracked.
+    // Send the puts concurrently, so that an engine may apply them in one batch, in the middle of which the keyspace
+    // gets its index definitions. Only rows written after the definitions must be marked.
     const [, before, defined, after] = await Promise.all(
       [other, key('a'), keys.definitions, key('b')].map((each) => store.put(each, one)),
     )

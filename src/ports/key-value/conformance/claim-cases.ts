@@ -22,7 +22,7 @@ const guarantee = 'claim: moves the first rows atomically, each to one caller'
 const label = utf8('me:')
 const TTL_MS = 2_000
 
-/** The rows `NAME/…` of the case, which move to `run-NAME/…`. */
+/** Builds a claim source that moves the test case's rows from `NAME/…` to `run-NAME/…`. */
 export const sourceOf = (
   { prefix }: ConformanceContext,
   name: string,
@@ -35,7 +35,7 @@ export const sourceOf = (
   into: utf8(`${prefix}run-${name}/`),
 })
 
-/** A claim of the rows `a/…`. */
+/** Builds a request that claims up to `limit` of the test case's rows under `a/`. */
 const requestOf = (
   context: ConformanceContext,
   limit: number,
@@ -78,7 +78,8 @@ async function drain(
     for (const [i, { limit }] of request.selections.entries())
       expectTrue(names[i]!.length <= limit, `${names[i]!.length} rows are within the limit of ${limit}`)
     claims.push(names)
-    // A store may report more rows than it has, but an empty result proves that there are none.
+    // Stop when a claim returns no rows, or reports that none are left. `mayHaveMore` alone is not enough, because a
+    // store may set it even if no rows are left.
     if (names.flat().length === 0 || result.selected.every(({ mayHaveMore }) => !mayHaveMore)) return claims
     expectTrue(claims.length < 1_000, 'the claims run out of rows')
   }

@@ -30,7 +30,8 @@ export const faultCases: readonly ConformanceCase[] = [
           retried(async () => {
             const { value, version } = await store.get(counter, { timeoutMs: CALL_MS })
             const count = value === undefined ? 0 : Number(text(value))
-            // If a retry finds that an earlier attempt was applied, the write is complete.
+            // If the counter already has the new value, an earlier attempt of this increment was applied, so do not
+            // write again.
             if (count === i + 1) return
             expectEqual(count, i, 'the counter before a write')
             const idempotencyKey = `${context.prefix}${i}`
@@ -50,7 +51,7 @@ export const faultCases: readonly ConformanceCase[] = [
         const selections = [{ sources: [sourceOf(context, 'a')], limit: 1 }]
         /** The values that each claim returned, or undefined if its outcome is unknown. */
         const returned: (string[] | undefined)[] = []
-        // With a spare row, a claim that is applied twice moves two rows.
+        // Add a spare row, so that a claim that is wrongly applied twice moves two rows and is detected.
         await put(store, context, key('a/spare'), 'spare')
         const { writes } = await during(context, async (i) => {
           await put(store, context, key(`a/${i}`), `${i}`)

@@ -30,8 +30,8 @@ export const getManyCases: readonly ConformanceCase[] = [
       withStore(context, async (writer, key) => {
         const names = ['a', 'b', 'c', 'd']
         const writeAll = async (round: number) => {
-          // A key that is created and deleted again has the version `absent` both times, so comparing versions misses
-          // it.
+          // Alternate between creating and deleting the keys. A key that is created and deleted again has the version
+          // `absent` before and after, so a store that only compares versions would miss the change.
           const isThere = round % 2 === 0
           const operations = names.map((name, i) =>
             isThere === i < 2
@@ -45,7 +45,7 @@ export const getManyCases: readonly ConformanceCase[] = [
         const writing = (async () => {
           for (let round = 1; round <= 40; round++) await writeAll(round)
         })().finally(() => (isOver = true))
-        // The rejection is rethrown below, after the reader has stopped.
+        // Avoid an unhandled rejection if the writer fails. Its error is rethrown below, after the reader has stopped.
         writing.catch(() => undefined)
         await withStore(context, async (reader) => {
           while (!isOver) {

@@ -23,7 +23,10 @@ const needs = ['leases'] as const
 
 /** Time to live of leases that must not expire during a case. */
 const LONG_MS = 60_000
-/** At least one second, because an engine may round to whole seconds. */
+/**
+ * Time to live of leases that a case waits to expire. It is at least one second, because an engine may round to whole
+ * seconds.
+ */
 const SHORT_MS = 1_000
 /** Time to live of leases that must be renewed during a case. */
 const HELD_MS = 3_000
@@ -178,13 +181,14 @@ export const leaseCases: readonly ConformanceCase[] = [
         await context.abandon!(holder)
         expectEqual((await other.get(key('a'))).value, one, 'the value just after the crash')
         await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
-        // Keep-alives are sent every third of the time to live, so well over half of it was left at the crash.
+        // The lease's key must outlive its crashed holder by at least half the time to live. Keep-alives are sent every
+        // third of it, so well over half was left at the crash.
         const outlivedMs = clock.nowMs() - diedMs
         expectTrue(
           outlivedMs >= ttlMs / 2,
           `the key outlives its holder by ${ttlMs / 2} ms (found ${outlivedMs})`,
         )
-        // Closing an abandoned client may hang or fail.
+        // Closing a client whose crash was simulated may hang or fail, so ignore errors and wait one second at most.
         await Promise.race([holder.close({ timeoutMs: 1 }).catch(() => undefined), clock.sleep(1_000)])
       }),
   },

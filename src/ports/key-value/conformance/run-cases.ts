@@ -46,7 +46,7 @@ export async function runCases(
   const results = new Map<ConformanceCase, CaseResult>()
   const concurrency = options.concurrency ?? CONCURRENCY
   const runAll = async (some: readonly ConformanceCase[], around: ConformanceContext): Promise<void> => {
-    // All workers consume the same iterator.
+    // The concurrent workers share one iterator, so that each case runs exactly once.
     const waiting = some.values()
     const work = async (): Promise<void> => {
       for (const each of waiting) {

@@ -18,7 +18,7 @@ const two = utf8('2')
 const expires = 'put: expires after ttlMs, never earlier'
 const needs = ['leases'] as const
 
-/** A multiple of one second, because an engine may round to whole seconds. */
+/** The time to live of the values in these cases. It is whole seconds, because an engine may round to them. */
 const TTL_MS = 2_000
 
 export const timeToLiveCases: readonly ConformanceCase[] = [

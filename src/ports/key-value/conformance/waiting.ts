@@ -4,7 +4,7 @@ import { prefixRange } from '../prefix-range.ts'
 import type { Change, Watch } from '../watch.ts'
 import type { ConformanceContext } from './conformance-case.ts'
 
-/** Upper bound on how long any engine may take to produce a result that a case waits for. */
+/** How long a conformance case waits for an expected result before it fails. */
 const WAIT_TIMEOUT_MS = 20_000
 const POLL_MS = 20
 const RETRY_TTL_FACTOR = 4
@@ -42,7 +42,8 @@ export async function eventually(
 }
 
 /**
- * The fraction of a time to live that must elapse. It tolerates 2% of drift between the test's and the store's clock.
+ * A value or lease counts as expired too early if less than this fraction of its time to live has passed. The 2% margin
+ * allows for drift between the test's clock and the store's.
  */
 const TTL_FRACTION_MIN = 0.98
 
@@ -55,8 +56,8 @@ export function expectLived(what: string, livedMs: number, ttlMs: number): void 
 }
 
 /**
- * For cases that must renew a lease or read a value before it expires. A busy machine can miss a short time to live, so
- * a failed case is retried once with a longer one. A faulty engine fails both attempts.
+ * Wraps a test case that must renew a lease or read a value before it expires. A busy machine can miss a short time to
+ * live, so a failed case is retried once with a longer one. A faulty engine fails both attempts.
  */
 export const retryWithLongerTtl =
   (ttlMs: number, run: (context: ConformanceContext, ttlMs: number) => Promise<void>) =>

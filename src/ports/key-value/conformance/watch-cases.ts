@@ -193,7 +193,8 @@ export const watchCases: readonly ConformanceCase[] = [
         await store.put(key('a'), one)
         await store.put(key('b'), one)
         for await (const change of store.watch({ from: key('b') }, { from })) {
-          // Other cases may write keys that sort after this case's prefix.
+          // Skip the changes of other test cases: this watch has no upper bound, so it also sees keys after this case's
+          // prefix.
           if (!text(change.key).startsWith(context.prefix)) continue
           expectEqual(describeChanges(context, [change]), ['put b = 1'], 'the first change')
           break

@@ -46,14 +46,20 @@ export class ReferenceLease implements Lease {
     this.#timer = clock.timer(leftMs, () => this.#lost('no keep-alive reached the store'))
   }
 
-  /** Keeps the lease alive without timers, so that idle time can be skipped. Aborts the signal if it has expired. */
+  /**
+   * Keeps the lease alive indefinitely without renewal timers, so that a virtual clock can skip idle time. If the lease
+   * has already expired, aborts its signal instead.
+   */
   pin(): void {
     this.#timer?.cancel()
     if (!this.signal.aborted && !this.#model.renew(this.id, Number.POSITIVE_INFINITY))
       this.#lost('it expired')
   }
 
-  /** Lets a pinned lease expire after its time to live. The holder does not notice that, unless its process has ended. */
+  /**
+   * Undoes `pin`, so that the lease expires one time to live from now. The lease's signal aborts only if `hasEnded`,
+   * which means that the holder's process has crashed; a paused holder does not notice.
+   */
   unpin(hasEnded: boolean): void {
     this.#model.renew(this.id)
     if (hasEnded) this.#lost('its process has crashed')

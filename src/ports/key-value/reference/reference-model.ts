@@ -69,10 +69,10 @@ export class ReferenceModel {
   #compactedTo: ChangePosition = { commit: 0, ordinal: 0 }
   readonly #listeners = new Set<() => void>()
   #alarm: { cancel(): void } | undefined
-  /** Nothing expires before this time. */
+  /** The earliest time at which a row or lease may expire. Checks for expiry are skipped until then. */
   #nextDueMs = Number.POSITIVE_INFINITY
 
-  /** The default clock never advances. */
+  /** With the default clock, time never advances, so nothing expires. */
   constructor(clock: ModelClock = new ManualClock()) {
     this.clock = clock
   }
@@ -252,7 +252,10 @@ export class ReferenceModel {
     )
   }
 
-  /** Applies a client's operations, followed by the change marks for its foreign writes, as one commit. */
+  /**
+   * Applies a client's operations as one commit, adding a change mark for each row that they write without updating its
+   * secondary indexes.
+   */
   #write(operations: readonly Exclude<Operation, Append>[]): Version {
     const all = [...operations]
     for (const { kind, key } of operations) {
@@ -323,7 +326,8 @@ export class ReferenceModel {
     this.#nextDueMs = dueMs
     this.#alarm?.cancel()
     this.#alarm = this.clock.timer(dueMs - this.clock.nowMs(), () => {
-      // Rounding may leave the clock a fraction short of the due time.
+      // Force the expiry check to run, because rounding may leave the clock a fraction of a millisecond short of the
+      // due time.
       this.#nextDueMs = Number.NEGATIVE_INFINITY
       this.#expireDue()
     })

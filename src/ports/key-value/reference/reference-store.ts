@@ -106,7 +106,8 @@ export class ReferenceStore implements KeyValueStore {
     const valueBytesMax = options?.valueBytesMax
     for (const row of rows) {
       this.#checkOpen(options)
-      // Always truncates, so that tests detect a caller that reads more than it asked for.
+      // Always truncate values to `valueBytesMax`, although a store need not, so that tests detect a caller that uses
+      // more of a value than it asked for.
       yield valueBytesMax === undefined ? row : { ...row, value: row.value.slice(0, valueBytesMax) }
     }
   }

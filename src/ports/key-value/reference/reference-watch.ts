@@ -33,7 +33,7 @@ export class ReferenceWatch implements Watch {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
     try {
-      // The loop below throws the error that ended the watch.
+      // Ignore a rejection of `ready` here. The same error has ended the watch, and the loop below throws it.
       await this.ready.catch(() => undefined)
       for (;;) {
         if (this.#end !== undefined) {
@@ -79,7 +79,7 @@ export class ReferenceWatch implements Watch {
     await undefined
     if (this.#end?.error !== undefined) throw this.#end.error
     this.#position = from === undefined ? this.#model.position() : this.#model.positionOf(from)
-    // Throws `compacted` now rather than at the first change.
+    // Look for the next change right away, so that a cursor that is too old fails with `compacted` now and not later.
     this.#model.next(this.#range, this.#position)
     return this.#model.cursor(this.#position)
   }

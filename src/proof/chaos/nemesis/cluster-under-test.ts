@@ -1,12 +1,12 @@
 /**
- * A cluster that a nemesis can inject faults into: simulated, Dure's own processes, or an external engine.
+ * A cluster that the fault injector (the nemesis) can act on: simulated, Dure's own processes, or an external engine.
  *
  * Nodes are identified by name. A fault that is not in `abilities` is never requested.
  */
 export interface ClusterUnderTest {
   readonly nodes: readonly string[]
   readonly abilities: ReadonlySet<FaultKind>
-  /** Undefined when none is known. */
+  /** Returns the name of the current leader, or undefined if none is known. */
   leader(): Promise<string | undefined>
   /** Kills a node immediately, as a power failure would. */
   kill(node: string): Promise<void>
@@ -20,7 +20,7 @@ export interface ClusterUnderTest {
    * nodes.
    */
   cut(cuts: readonly Cut[]): Promise<void>
-  /** Degrades the links between nodes. Undefined restores them. */
+  /** Makes the links between nodes lose, delay, duplicate or reorder messages. Passing undefined restores them. */
   disturb?(disturbance: LinkDisturbance | undefined): Promise<void>
   /** The disturbances that `disturb` supports (default all). */
   readonly disturbances?: ReadonlySet<keyof LinkDisturbance>

@@ -13,14 +13,14 @@ export interface Victims {
 }
 
 export interface Fault {
-  /** A description for reports: `3`, `1,2 | 3,4,5`. */
+  /** Describes the affected nodes for reports, for example `3` for one node or `1,2 | 3,4,5` for a partition. */
   readonly described: string
   /** Set if part of the fault could not be injected. `undo` reverts the rest. */
   readonly error?: string
   undo(): Promise<void>
 }
 
-/** Returns undefined if no node is available for the fault. */
+/** Injects a fault of this kind. Returns undefined if other faults already affect every node that it could pick. */
 export async function beginFault(
   kind: FaultKind,
   cluster: ClusterUnderTest,
@@ -102,7 +102,8 @@ const leastNodes: Partial<Record<PartitionShape, number>> = { 'majority-ring': 4
 async function partition(cluster: ClusterUnderTest, random: Random): Promise<Fault | undefined> {
   const count = cluster.nodes.length
   if (count < 2) return undefined
-  // A ring of three nodes is fully connected, and a bridge among two nodes has an empty side.
+  // Choose only among the partition shapes that make sense for this many nodes. For example, a ring of three nodes is
+  // fully connected, and a bridge among two nodes has an empty side.
   const possible = partitionShapes.filter((shape) => count >= (leastNodes[shape] ?? 2))
   const shape = oneOf(possible, random)
   // Putting the leader on the minority side forces an election.
@@ -128,7 +129,8 @@ async function disturb(cluster: ClusterUnderTest, random: Random, victims: Victi
     drawn.filter((each) => Object.keys(each).every(can)),
     random,
   )
-  // If all nodes are dead or paused, the fault applies to all of them when they return.
+  // Choose the nodes whose messages are disturbed. If none is available, because all are dead or paused, disturb all
+  // nodes; that takes effect when they return.
   const chosen = can('nodes') ? await choose(cluster, random, victims) : []
   const isForAll = chosen.length === 0 || chosen.length === cluster.nodes.length
   return begun(
@@ -165,7 +167,10 @@ async function replaceMember(cluster: ClusterUnderTest): Promise<Fault> {
   return { ...fault, described: fault.error === undefined ? `without ${removed}` : 'nobody' }
 }
 
-/** A fault that failed to start is still undone, because part of it may have taken effect. */
+/**
+ * Starts a fault, and returns it with its `undo` function. If starting fails, the error is recorded and the fault must
+ * still be undone, because part of it may have taken effect.
+ */
 async function begun(
   described: string,
   begin: () => Promise<void>,

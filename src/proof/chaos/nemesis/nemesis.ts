@@ -16,11 +16,11 @@ export interface NemesisOptions {
 
 const LOOKS_PER_INTERVAL = 10
 
-/** A nemesis event in a history. */
+/** A record in a test's history that an injected fault began or ended. */
 export interface FaultNote {
   readonly phase: 'begin' | 'end'
   readonly kind: FaultKind
-  /** A description for reports: `3`, `1,2 | 3,4,5`. */
+  /** Describes the affected nodes for reports, for example `3` for one node or `1,2 | 3,4,5` for a partition. */
   readonly described: string
   /** Why the fault could not be injected, if it failed. */
   readonly error?: string
@@ -55,8 +55,8 @@ export class Nemesis {
 
   /** Injects faults until it is stopped. Resolves once all faults are undone, and rejects if one could not be. */
   async run(): Promise<void> {
-    // A kind whose fault cannot be undone stops. The others continue, and the error is thrown after all are
-    // undone.
+    // Each kind of fault has its own loop. If one loop fails to undo its fault, the others continue, and the error is
+    // thrown only after they have undone theirs.
     const ended = await Promise.allSettled(this.#options.kinds.map((kind) => this.#repeat(kind)))
     const failed = ended.find((result) => result.status === 'rejected')
     if (failed !== undefined) throw failed.reason
@@ -78,7 +78,10 @@ export class Nemesis {
     }
   }
 
-  /** Waits for a free node if other faults occupy all of them. Returns undefined once the nemesis is stopped. */
+  /**
+   * Injects a fault of this kind, waiting while other faults affect all the nodes that it could pick. Returns undefined
+   * if the nemesis is stopped first.
+   */
   async #beginSoon(kind: FaultKind): Promise<Fault | undefined> {
     while (!this.#isStopped) {
       const fault = await this.#begin(kind)

@@ -55,7 +55,7 @@ export function drawPartition(
     }
     case 'one-way': {
       const parts = [order.slice(0, minority), order.slice(minority)] as const
-      // The smaller part can either only send or only receive.
+      // Choose the direction at random: the smaller side of the partition can either only send or only receive.
       const [heard, hearing] = random.next() < 0.5 ? parts : ([parts[1], parts[0]] as const)
       return { shape, cuts: oneWay(hearing, heard), described: `${names(heard)} → ${names(hearing)}` }
     }
@@ -80,7 +80,7 @@ function apart(shape: PartitionShape, left: readonly string[], right: readonly s
 function majorityRing(circle: readonly string[]): Partition {
   const count = circle.length
   const majority = Math.floor(count / 2) + 1
-  // The same reach in both directions, so that connectivity is symmetric.
+  // How many neighbours a node reaches on each side. It is the same on both sides, so that connectivity is symmetric.
   const reach = Math.ceil((majority - 1) / 2)
   const distance = (i: number, j: number) => Math.min((i - j + count) % count, (j - i + count) % count)
   const cuts = circle.flatMap((from, i) =>

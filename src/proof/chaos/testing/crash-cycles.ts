@@ -11,11 +11,17 @@ const GROUPS = 2
 const LIVES = 5
 const SEGMENT_BYTES = 8_192
 const EARLY_STEPS = 12
-/** The fraction of completed runs after which the replica is marked as differing from the other members. */
+/**
+ * The probability that a run which finishes its appends also writes the marker file that says that the node's data has
+ * diverged from the other members'.
+ */
 const DIFFERENT_SHARE = 0.3
 const owner = { clusterId: 'crash', nodeId: nodeId(1) }
 
-/** The log's observable state: each group's base, last index and term. */
+/**
+ * The observable state of the Raft logs, by group: the index after which each log starts (`base`), its last index, and
+ * its term.
+ */
 type State = ReadonlyMap<number, { readonly base: number; readonly last: number; readonly text: string }>
 
 interface Life {
@@ -24,19 +30,22 @@ interface Life {
 }
 
 export interface CrashCyclesReport {
-  /** The call sites that requested a sync. */
+  /** How often each place in the storage code requested a disk sync, by file and line. */
   readonly syncsSeen: ReadonlyMap<string, number>
   /** Describes the data that was lost, or why the node refused to start; undefined if neither happened. */
   readonly lost: string | undefined
-  /** A batch that waited for the sync of bytes that were not its own. */
+  /**
+   * Set if a synced write of log records went to a file that still held other unsynced data, so that its sync may have
+   * had to flush that data too. It describes the first such write.
+   */
   readonly carried: string | undefined
 }
 
 /**
- * Runs a node's storage through several crashes on one disk. Each incarnation claims its directory, recovers
- * its log, reports what it found, appends for a while, and is killed or loses power at a random step. The
- * next one must find everything that was acknowledged or that an earlier one recovered, and a claimed
- * directory must stay claimed.
+ * Runs a node's storage through several crashes on one simulated disk. After each restart, the node takes ownership of
+ * its data directory, recovers its log, reports what it found, appends for a while, and is killed or loses power at a
+ * random step. The next restart must find everything that was acknowledged or that an earlier one recovered, and a
+ * directory that the node owned must still be its own.
  */
 export async function runCrashCycles(seed: number, removedSync?: string): Promise<CrashCyclesReport> {
   const random = new SeededRandom(seed)
@@ -60,15 +69,19 @@ export async function runCrashCycles(seed: number, removedSync?: string): Promis
 }
 
 /**
- * An early kill followed by an early power loss. Every pair of steps is tried, because creating a directory
- * takes few steps.
+ * Plans the first two crashes: a kill and then a power loss, each within the first few disk operations. `pair`
+ * enumerates every combination of the two steps, because creating the data directory takes so few that random crashes
+ * would miss them.
  */
 const firstLives = (pair: number): readonly Life[] => [
   { steps: 1 + (pair % EARLY_STEPS), crash: 'kill' },
   { steps: 1 + (Math.floor(pair / EARLY_STEPS) % EARLY_STEPS), crash: 'power' },
 ]
 
-/** Short runs crash during recovery, and long ones after the log has rolled. */
+/**
+ * Chooses at random when and how the process crashes next. A crash after few disk operations hits recovery, and one
+ * after many comes after the log has started a new segment.
+ */
 const drawLife = (random: SeededRandom): Life => ({
   steps: random.next() < 0.5 ? random.integer(1, 60) : random.integer(60, 600),
   crash: random.next() < 0.4 ? 'kill' : 'power',
@@ -76,13 +89,22 @@ const drawLife = (random: SeededRandom): Life => ({
 
 class StoredNode {
   readonly #random: SeededRandom
-  /** Once the node has started, it must never be refused as `forgotten`. */
+  /**
+   * Whether the node has ever started. From then on it must never be refused with the error `forgotten` (its data is
+   * missing).
+   */
   #hasStarted = false
-  /** Whether a claim of the directory was ever acknowledged. */
+  /** Whether the node was ever told that it owns the data directory. That ownership must survive every later crash. */
   #hasClaimed = false
-  /** Whether the replica was marked as different. While the mark is being written, either state may be found. */
+  /**
+   * Whether the marker file for diverged data has been written. It is `perhaps` while that write is in flight, when a
+   * restart may or may not find the file.
+   */
   #isDifferent: 'no' | 'perhaps' | 'yes' = 'no'
-  /** The possible state of the log after each issued record. The states before `#sure` are no longer possible. */
+  /**
+   * The log's expected state after each record that was appended. Recovery must find one of them, at the index `#sure`
+   * or later; earlier states are ruled out because later records are known to be durable.
+   */
   #states: State[] = [new Map()]
   #sure = 0
   #salt = 0
@@ -92,8 +114,8 @@ class StoredNode {
   }
 
   /**
-   * Resolves with the problem, or with undefined when its work is done. Never resolves if the disk crashes
-   * first.
+   * Runs the node once, from its start until it has done its appends. Resolves to a description of the problem found,
+   * or to undefined if there is none. Never resolves if the simulated crash comes first.
    */
   async live(disk: Disk): Promise<string | undefined> {
     let failed: (problem: string) => void = () => {}

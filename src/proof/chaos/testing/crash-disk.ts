@@ -19,9 +19,9 @@ type Node = CrashFile | CrashDirectory
 export type Crash = 'kill' | 'power'
 
 /**
- * An in-memory disk for a program that is repeatedly killed or loses power at a chosen step. Unlike the
- * simulator's disk, it distinguishes the two, makes directory entries durable in any order, and treats
- * directories as entries too. It allows everything that POSIX allows to go wrong.
+ * An in-memory disk for a program that is repeatedly killed or loses power at a chosen step. Unlike the simulator's
+ * disk, it distinguishes a kill from a power loss, makes directory entries durable in any order, and treats directories
+ * as entries too. It allows everything that POSIX allows to go wrong.
  */
 export class CrashDisk {
   readonly #random: SeededRandom
@@ -44,7 +44,7 @@ export class CrashDisk {
   }
 
   /**
-   * Starts a new incarnation of the process, which crashes after `steps` disk operations. `ended` resolves at the
+   * Starts a new run of the process on this disk, which crashes after `steps` disk operations. `ended` resolves at the
    * crash.
    */
   begin(steps: number): { readonly disk: Disk; readonly ended: Promise<void> } {
@@ -178,8 +178,8 @@ export class CrashDisk {
           },
           (error) => {
             if (error !== undefined || !counts) return done(error)
-            // A write through a synchronous descriptor does not sync the data that an earlier process left in the
-            // cache.
+            // Sync only the sectors that this run of the process wrote. A write through a synchronous file descriptor
+            // does not sync the data that an earlier process left in the cache.
             step(() => file.sync(life), done)
           },
         )
@@ -224,7 +224,9 @@ function losePower(directory: CrashDirectory, keeps: () => boolean): void {
 const missing = (action: string, path: string): DiskError =>
   new DiskError('missing', path, `cannot ${action} ${path}: there is no such file or directory`)
 
-/** Cached by position in the transformed code, because mapping a position to the source is slow. */
+/**
+ * Caches the source location of each call site by its position in the transformed code, because source mapping is slow.
+ */
 const sites = new Map<string, string>()
 
 /** The line in `src/cluster/storage` that made the call. */

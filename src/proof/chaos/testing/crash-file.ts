@@ -1,13 +1,13 @@
 const SECTOR_BYTES = 512
 
 /**
- * The bytes of one file, as the process sees them and as they are on disk, with the writer of each unsynced
- * sector.
+ * A simulated file. It keeps its bytes both as the process sees them and as they are on disk, and records which run of
+ * the process wrote each unsynced sector.
  */
 export class CrashFile {
   #seen = new Uint8Array(0)
   #durable = new Uint8Array(0)
-  /** The unsynced sectors, each with the incarnation that last wrote it. */
+  /** The unsynced sectors, each with the number of the process run (between two crashes) that last wrote it. */
   readonly #unsynced = new Map<number, number>()
 
   get sizeBytes(): number {
@@ -35,7 +35,7 @@ export class CrashFile {
     this.#seen = resized(this.#seen, size)
   }
 
-  /** Syncs all sectors, or only those that one incarnation wrote. */
+  /** Syncs all sectors to disk or, with `life`, only those that this run of the process wrote. */
   sync(life?: number): void {
     for (const [at, writer] of this.#unsynced) {
       if (life !== undefined && writer !== life) continue

@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { EngineName, EngineOptions, TestedEngine } from './tested-engine.ts'
 
-/** Each engine is imported on demand. */
+/** Starts or connects to the engine that is to be tested. Each engine's code is imported only when it is used. */
 export async function openEngine(name: EngineName, options: EngineOptions): Promise<TestedEngine> {
   switch (name) {
     case 'embedded': {

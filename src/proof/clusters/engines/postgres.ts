@@ -4,7 +4,10 @@ import { testPostgres } from '../postgres/test-postgres.ts'
 import { checkSqlOptions, replacingPostgres, sqlUnderTest } from './sql-under-test.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 
-/** The store on one server, or on a primary whose commits wait for one of its replicas. */
+/**
+ * Starts PostgreSQL as the engine under test: either one server, or a primary whose commits wait for one of its
+ * replicas.
+ */
 export async function openPostgres(options: EngineOptions): Promise<TestedEngine> {
   checkSqlOptions(options)
   const { nodes, workers, directory } = options

@@ -10,13 +10,21 @@ import {
 import type { ProcessCluster } from '../processes/process-cluster.ts'
 import { waitFor } from '../wait-for.ts'
 
-/** There is often no leader for a while, so give up quickly and report none. */
+/**
+ * How long to look for the cluster's leader before reporting none. It is short, because under faults there often is
+ * none.
+ */
 const LEADER_TIMEOUT_MS = 500
-/** How long a membership change is retried during other faults. */
+/**
+ * How long removing and adding a member may take. Other faults may be active, so both are retried until these timeouts.
+ */
 const REMOVE_TIMEOUT_MS = 10_000
 const ADD_TIMEOUT_MS = 60_000
 const ATTEMPT_TIMEOUT_MS = 5_000
-/** A removed node exits when it learns of its removal, unless it is partitioned. */
+/**
+ * How long to wait for a removed node to exit by itself before killing it. It exits when it learns of its removal,
+ * which a partitioned node does not.
+ */
 const END_BY_ITSELF_MS = 2_000
 
 /**
@@ -25,7 +33,7 @@ const END_BY_ITSELF_MS = 2_000
  * A fault for a node that has been removed or has exited is ignored.
  */
 export class ProcessesUnderTest implements ClusterUnderTest {
-  /** Windows cannot pause a process. */
+  /** The supported kinds of faults: all of them, except that Windows cannot pause a process. */
   readonly abilities = new Set(faultKinds.filter((kind) => kind !== 'pause' || process.platform !== 'win32'))
   readonly #processes: ProcessCluster
   readonly #random: Random
@@ -38,7 +46,9 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     this.#count = processes.nodes.length
   }
 
-  /** A joining node is listed, and can receive faults, only once it is a voter. */
+  /**
+   * The names of the nodes that faults may target. A node that is joining the cluster is left out until it is a voter.
+   */
   get nodes(): readonly string[] {
     return this.#processes.nodes.filter((node) => node !== this.#joining).map(String)
   }
@@ -96,8 +106,8 @@ export class ProcessesUnderTest implements ClusterUnderTest {
   }
 
   /**
-   * Restores the initial member count. A removal with an unknown outcome may have happened, so ask the
-   * cluster.
+   * Adds a node if the cluster has fewer members than it started with. It first asks the cluster for its members,
+   * because a removal that timed out may have succeeded.
    */
   async addMember(): Promise<string> {
     const members = await this.#membersNow()
@@ -129,7 +139,9 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     })
   }
 
-  /** Membership changes are idempotent, so retrying is safe. */
+  /**
+   * Retries a membership change until it succeeds or times out. That is safe because membership changes are idempotent.
+   */
   async #untilDone(what: string, attempt: () => Promise<void>): Promise<void> {
     await waitFor(what, ADD_TIMEOUT_MS, async () => {
       await attempt()

@@ -8,11 +8,12 @@ import { ProcessesUnderTest } from './processes-under-test.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 
 /**
- * Runs Dure nodes as real processes on loopback, with their data in a temporary directory and their logs in
- * the run's.
+ * Runs Dure nodes as real processes on loopback, with their data in a temporary directory and their logs in the test
+ * run's directory.
  *
- * Every second worker is pinned to one node, like a client behind a load balancer, so that a deposed leader
- * also receives requests. The others follow the leader, as all do if the membership changes.
+ * Every second worker is pinned to one node, like a client behind a load balancer, so that a deposed leader also
+ * receives requests. The other workers follow the leader. If the test changes the membership, all workers follow the
+ * leader.
  */
 export async function openProcesses(options: EngineOptions): Promise<TestedEngine> {
   const { nodes, workers, faultKinds, directory, random, onSurprise } = options

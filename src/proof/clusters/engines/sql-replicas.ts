@@ -74,13 +74,19 @@ export async function openMariadbReplicas(options: EngineOptions): Promise<Teste
   }
 }
 
-/** Loads the driver before any server is started. */
+/**
+ * Returns the dependencies of a replicated database client. It loads the driver, so call it before starting any server:
+ * a missing driver then fails the test early.
+ */
 function surroundingsOf(name: 'pg' | 'mysql2') {
   const driver = loadDriverPackage(name, 'tests of replicas')
   return { sessions: new SqlSessions(), loadDriver: () => driver, reporter: () => () => undefined }
 }
 
-/** Each worker is a visitor with a cookie, whose requests reach two pools in turn. */
+/**
+ * Creates the test's clients. Each acts as a website visitor with a session cookie, whose requests alternate between
+ * two connection pools, as if they reached two application processes.
+ */
 function visitors(
   sessions: SqlSessions,
   servers: { close(): Promise<void> },

@@ -28,8 +28,8 @@ export function checkSqlOptions({ nodes, faultKinds, endpoints }: EngineOptions)
 }
 
 /**
- * A tested engine without its clients. The fault `member` replaces the primary, and `partition` disconnects
- * replicas from it.
+ * Adapts a set of SQL servers for fault injection; the caller adds the clients. The fault `member` replaces the
+ * primary, and `partition` disconnects replicas from it.
  */
 export function sqlUnderTest(
   servers: Servers,
@@ -67,7 +67,8 @@ export function sqlUnderTest(
       }),
     removeMember: () =>
       inTurn(async () => {
-        // A promotion without loss needs the replicas, so the other faults end first.
+        // End all other faults before replacing the primary, because promoting a replica without losing data needs all
+        // replicas to be running and connected.
         for (const node of nodes) await servers.resume(node)
         await servers.cutOff([])
         for (const node of nodes) await servers.start(node)
@@ -87,7 +88,10 @@ export function sqlUnderTest(
   }
 }
 
-/** Fails over as a failover tool would. `kill` is lossless only if commits wait for a replica. */
+/**
+ * Returns a function that fails over as a failover tool would: it kills or stops the primary, and promotes a replica.
+ * With `kill`, data may be lost unless commits wait for a replica.
+ */
 export const replacingPostgres =
   (servers: TestPostgres, end: 'kill' | 'stop'): ReplacePrimary =>
   async (primary, replicas) => {

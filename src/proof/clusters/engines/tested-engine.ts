@@ -11,7 +11,7 @@ export interface EngineOptions {
   readonly nodes: number
   readonly workers: number
   readonly faultKinds: readonly FaultKind[]
-  /** Chooses the node that a fault removes. */
+  /** The random generator that chooses which node a membership fault removes. */
   readonly random: Random
   /** The run's directory, which receives the logs. */
   readonly directory: string
@@ -27,9 +27,9 @@ export interface EngineOptions {
 
 /** A cluster that is tested, and stores that use it. */
 export interface TestedEngine {
-  /** Its nodes accept the requested faults, or none. */
+  /** The interface for injecting faults. It supports either the kinds of faults that were requested, or none. */
   readonly cluster: ClusterUnderTest
-  /** Returns the same store on every call for a worker. */
+  /** Returns the store that a worker uses. The same worker always gets the same store. */
   storeOf(worker: number): KeyValueStore
   /** Files in the run's directory that its nodes wrote. */
   logs(): readonly string[]

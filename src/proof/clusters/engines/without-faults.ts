@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
 
-/** An existing cluster, which is loaded and checked but receives no faults. */
+/** Represents an existing cluster, on which the test runs its workload and checks but injects no faults. */
 export function withoutFaults(nodes: readonly string[]): ClusterUnderTest {
   const refuse = async (): Promise<never> => {
     throw new DureError('unsupported', 'faults are not injected into an existing cluster')

@@ -1,7 +1,7 @@
 import type { Random } from '../../../runtime/random.ts'
 import type { Cut, LinkDisturbance } from '../../chaos/nemesis/cluster-under-test.ts'
 
-/** Approximately Linux's initial TCP retransmission timeout. */
+/** The delay that simulates a lost packet. It is about Linux's initial TCP retransmission timeout. */
 const RETRANSMIT_MS = 200
 
 /**
@@ -25,7 +25,7 @@ export class Links {
     this.#random = random
   }
 
-  /** Replaces any previous cuts. */
+  /** Cuts exactly these links, and restores any that were cut before. */
   cut(cuts: readonly Cut[]): void {
     this.#cuts = new Set(cuts.map(({ from, to }) => nameOf(from, to)))
     for (const changed of this.#listeners) changed()
@@ -44,13 +44,14 @@ export class Links {
     return this.#cuts.has(nameOf(from, to))
   }
 
-  /** Draws the delay of one chunk. */
+  /** Returns the delay, which may be random, for one chunk of bytes sent from one node to another. */
   delayMs(from: string, to: string): number {
     const { nodes, lossProbability, reorderProbability, delayMs = 0 } = this.#disturbance
     const always = this.#delays.get(nameOf(from, to)) ?? 0
     if (nodes !== undefined && !nodes.includes(from)) return always
     if (lossProbability !== undefined) return always + this.#sometimes(lossProbability, RETRANSMIT_MS)
-    // TCP delivers in order, so a reordered packet only delays the packets that overtook it.
+    // Simulate reordering as an occasional delay. TCP delivers bytes in order, so a reordered packet only holds up the
+    // packets that overtook it.
     if (reorderProbability !== undefined) return always + this.#sometimes(reorderProbability, delayMs)
     return always + delayMs
   }

@@ -18,13 +18,13 @@ import { type MemberStatus, memberStatus } from './member-status.ts'
 import { PeerProxy } from './peer-proxy.ts'
 
 const START_TIMEOUT_MS = 30_000
-/** A node that returns to a cluster without a majority cannot serve, so the wait is bounded. */
+/** How long to wait for a restarted node to serve requests. It may never do so, if the cluster has no majority. */
 const RETURN_TIMEOUT_MS = 5_000
 const STATUS_TIMEOUT_MS = 500
 
 export interface LocalEtcdOptions {
   readonly nodes: number
-  /** Draws the delays of faulty links. */
+  /** The random generator for the delays on faulty links. */
   readonly random: Random
   /** The directory for the logs, `node-1.log` and so on. */
   readonly logDirectory: string
@@ -58,14 +58,16 @@ function findEtcd(): string | undefined {
  */
 export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
   readonly abilities: ReadonlySet<FaultKind> = new Set<FaultKind>(['kill', 'pause', 'partition', 'packet'])
-  /** TCP hides duplicates, so they cannot be injected. */
+  /** The supported packet faults. Duplication is not among them, because TCP hides duplicates. */
   readonly disturbances: ReadonlySet<keyof LinkDisturbance> = new Set<keyof LinkDisturbance>([
     'lossProbability',
     'delayMs',
     'reorderProbability',
     'nodes',
   ])
-  /** The links between members, for cuts and delays outside a nemesis. */
+  /**
+   * The simulated links between members. A test can use them to cut or delay links directly, without a fault injector.
+   */
   readonly links: Links
   readonly #data: string
   readonly #members = new Map<string, Member>()
@@ -108,7 +110,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     return [...this.#members.values()].map(({ endpoint }) => endpoint)
   }
 
-  /** If two members claim to lead, returns the one with the later term. */
+  /** Returns the name of the leader, if any. If two members claim to lead, returns the one with the later term. */
   async leader(): Promise<string | undefined> {
     let found: MemberStatus | undefined
     for (const status of await this.#statuses()) {
@@ -125,8 +127,8 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     const { process, endpoint } = this.#member(node)
     if (process.state !== 'dead') return
     const served = await waitFor(`node ${node} to serve`, RETURN_TIMEOUT_MS, async () => {
-      // etcd exits immediately if its port is taken, for example by an outgoing connection, so start it
-      // again.
+      // Start the process in every attempt, because etcd exits immediately if its port is taken, for example by an
+      // outgoing connection.
       if (this.#closed !== undefined) throw new WaitAborted('the cluster was closed')
       process.start()
       return memberStatus(endpoint, STATUS_TIMEOUT_MS)
@@ -170,7 +172,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     for (const node of names) {
       this.#proxies.push(await PeerProxy.before({ node, links: this.links, nodeOf }))
     }
-    // Choose the ports after the proxies have bound theirs.
+    // Choose etcd's ports only after the proxies are listening, so that none of them is a proxy's port.
     const ports = await freePorts(2 * nodes)
     const everybody = names.map((node, i) => `${node}=http://127.0.0.1:${this.#proxies[i]!.port}`).join(',')
     for (const [i, node] of names.entries()) {

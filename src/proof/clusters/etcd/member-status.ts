@@ -1,5 +1,5 @@
 export interface MemberStatus {
-  /** In hexadecimal, as etcd writes it. */
+  /** The member's id, in hexadecimal as etcd writes it. */
   readonly id: string
   readonly leaderId: string
   readonly term: number

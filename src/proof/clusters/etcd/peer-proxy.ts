@@ -19,7 +19,9 @@ export class PeerProxy implements AsyncDisposable {
   readonly #options: PeerProxyOptions
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  /** The member's port on 127.0.0.1. Set before the first connection. */
+  /**
+   * The port on 127.0.0.1 of the etcd member that this proxy forwards to. It must be set before the first connection.
+   */
   behindPort = 0
 
   private constructor(options: PeerProxyOptions) {
@@ -51,7 +53,10 @@ export class PeerProxy implements AsyncDisposable {
     const behind = connect({ port: this.behindPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
     const finder = new SenderFinder()
     let memberId: string | undefined
-    /** A connection that has not identified its sender is never cut, because it carries no Raft traffic. */
+    /**
+     * Builds the link state for one direction of the connection. Until the connection has identified its sender, it is
+     * never cut, because it carries no Raft traffic.
+     */
     const way = (isTowards: boolean) => {
       const ends = (): readonly [from: string, to: string] | undefined => {
         const other = memberId === undefined ? undefined : nodeOf(memberId)
@@ -83,7 +88,7 @@ export class PeerProxy implements AsyncDisposable {
     let open = 2
     for (const socket of [dialled, behind]) {
       this.#sockets.add(socket)
-      // An error is followed by a close, which is forwarded.
+      // Ignore socket errors. Each is followed by a `close` event, which is forwarded to the other side.
       socket.on('error', () => {})
       socket.on('close', () => {
         this.#sockets.delete(socket)

@@ -7,7 +7,7 @@ export interface LinkState {
   delayMs(): number
 }
 
-/** Beyond this, backpressure is applied to the sender. */
+/** The maximum number of bytes held back on a delayed or cut link. Beyond it, backpressure is applied to the sender. */
 const WAITING_BYTES_MAX = 8 << 20
 
 interface Waiting {
@@ -38,7 +38,7 @@ export class Pipe {
       this.#hasEnded = true
       this.#add(0, () => target.end())
     })
-    // A close without an end is a reset.
+    // If the source socket closes without an `end` event, its connection was reset, so reset the target too.
     source.on('close', () => {
       if (!this.#hasEnded) this.#add(0, () => target.resetAndDestroy())
     })
@@ -65,7 +65,7 @@ export class Pipe {
     if (next !== undefined) this.#timer = setTimeout(() => this.changed(), next.dueMs - nowMs + 1)
   }
 
-  /** Nothing more is delivered. */
+  /** Stops forwarding. Bytes that are still held back are never delivered. */
   close(): void {
     clearTimeout(this.#timer)
     this.#waiting.length = 0

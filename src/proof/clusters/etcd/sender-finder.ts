@@ -1,5 +1,8 @@
 const HEADER = /\r\nx-server-from: *([0-9a-f]+) *\r\n/i
-/** The number of bytes to keep between chunks. It exceeds the length of the sender header and its value. */
+/**
+ * How many bytes at the end of a chunk are kept, so that a header split across two chunks is still found. It exceeds
+ * the length of the sender header and its value.
+ */
 const HEADER_BYTES_MAX = 64
 
 /**

@@ -15,7 +15,10 @@ const START_MS = 60_000
 const REPLICAS_MAX = 8
 /** Debian's locations of the server, which are not on every user's PATH. */
 const PLACES = ['/usr/sbin', '/usr/local/sbin']
-/** Each server creates the user without binary logging, so that no replica has a transaction of its own. */
+/**
+ * The SQL that creates the test's database and user. Each server runs it with binary logging off, so that no replica
+ * has a transaction that the primary lacks.
+ */
 const USERS = `set sql_log_bin = 0;
 create database if not exists app;
 create user if not exists app@'127.0.0.1';
@@ -23,7 +26,7 @@ grant all on app.* to app@'127.0.0.1';
 `
 
 export interface TestMariadbOptions {
-  /** Servers that follow the primary: 0 by default. */
+  /** The number of replicas of the primary (default 0). */
   readonly replicas?: number
   /** The directory for the logs, `node-1.log` and so on. By default they are removed with the data. */
   readonly logDirectory?: string
@@ -66,7 +69,10 @@ export async function testMariadb({
   }
 }
 
-/** Servers are named `1`, `2` and so on. The first is the initial primary. */
+/**
+ * A running MariaDB primary and its replicas, for tests. Servers are named `1`, `2` and so on; `1` is the initial
+ * primary.
+ */
 export class TestMariadb implements AsyncDisposable {
   readonly nodes: readonly string[]
   readonly #directory: string
@@ -128,7 +134,7 @@ export class TestMariadb implements AsyncDisposable {
     })
   }
 
-  /** Addresses, in the order of the servers. */
+  /** The servers' connection URLs, in the order of `nodes`. */
   get urls(): readonly string[] {
     return this.#servers.map(({ port }) => `mariadb://app@127.0.0.1:${port}/app`)
   }
@@ -137,7 +143,7 @@ export class TestMariadb implements AsyncDisposable {
     return this.#leader
   }
 
-  /** A former primary restarts as a replica of the current one. */
+  /** Starts a server that was killed or stopped. A former primary restarts as a replica of the current primary. */
   async start(node: string): Promise<void> {
     const { process } = this.#server(node)
     await waitFor(`MariaDB ${node}`, START_MS, async () => {
@@ -225,7 +231,8 @@ export class TestMariadb implements AsyncDisposable {
   async #follow(node: string): Promise<void> {
     const { port } = this.#server(this.#leader)
     await this.query(node, 'stop slave')
-    // A former primary wrote its transactions itself, so they are missing from its replica position.
+    // Start replicating after all transactions that this server has. A former primary's `gtid_slave_pos` lacks those
+    // that it wrote itself, while `gtid_current_pos` includes them.
     await this.query(node, 'set global gtid_slave_pos = @@gtid_current_pos')
     await this.query(
       node,

@@ -46,8 +46,8 @@ export class PostgresPrograms {
 }
 
 /**
- * Copies a running server's data without its process files. Files may vanish during the copy, which log
- * replay repairs.
+ * Copies a running server's data directory, without its `postmaster.pid`. Files may vanish during the copy, which
+ * replaying the write-ahead log repairs.
  */
 export async function copyData(from: string, to: string): Promise<void> {
   await rm(to, { recursive: true, force: true })

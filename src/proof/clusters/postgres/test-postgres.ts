@@ -14,11 +14,11 @@ const START_MS = 30_000
 const REPLICAS_MAX = 8
 
 export interface TestPostgresOptions {
-  /** Servers that follow the primary: 0 by default. */
+  /** The number of streaming replicas of the primary (default 0). */
   readonly replicas?: number
   /**
-   * The minimum replication lag (default 0). With some lag, a premature read fails every time instead of
-   * occasionally.
+   * The minimum replication lag (default 0). With some lag, code that reads from a replica too soon after a write fails
+   * every time instead of occasionally.
    */
   readonly lagMs?: number
   /** Whether a commit waits until one replica has it (default false). */
@@ -72,7 +72,10 @@ export async function testPostgres(options: TestPostgresOptions = {}): Promise<T
   }
 }
 
-/** Servers are named `1`, `2` and so on. The first is the initial primary. */
+/**
+ * A running PostgreSQL primary and its replicas, for tests. Servers are named `1`, `2` and so on; `1` is the initial
+ * primary.
+ */
 export class TestPostgres implements AsyncDisposable {
   readonly nodes: readonly string[]
   readonly #directory: string
@@ -80,7 +83,7 @@ export class TestPostgres implements AsyncDisposable {
   #leader = '1'
   #cutOff: readonly string[] = []
 
-  /** @internal What `testPostgres` does. */
+  /** @internal Implements `testPostgres`. */
   static async begin(
     directory: string,
     ports: readonly number[],
@@ -99,7 +102,7 @@ export class TestPostgres implements AsyncDisposable {
         servers.#configure(data, {
           ...settings,
           shared_buffers: '16MB',
-          // Each Dure client may open ten connections.
+          // Allow many connections, because a test may open many Dure clients, each with up to ten.
           max_connections: 300,
           // Two-phase commit across several databases needs prepared transactions.
           max_prepared_transactions: 100,
@@ -140,7 +143,7 @@ export class TestPostgres implements AsyncDisposable {
     })
   }
 
-  /** Addresses, in the order of the servers. */
+  /** The servers' connection URLs, in the order of `nodes`. */
   get urls(): readonly string[] {
     return this.#servers.map(({ port }) => `postgres://app@127.0.0.1:${port}/postgres`)
   }
@@ -149,12 +152,13 @@ export class TestPostgres implements AsyncDisposable {
     return this.#leader
   }
 
-  /** A former primary restarts as a replica of the current one. */
+  /** Starts a server that was killed or stopped. A former primary restarts as a replica of the current primary. */
   async start(node: string): Promise<void> {
     const { process } = this.#server(node)
     if (node !== this.#leader) this.#follow(node)
     await waitFor(`PostgreSQL ${node}`, START_MS, async () => {
-      // After a kill, old backends briefly hold the shared memory, and a new server exits immediately.
+      // Start the server in every attempt. After a kill, old backend processes briefly hold the shared memory, which
+      // makes a new server exit immediately.
       process.start()
       return this.query(node, 'select 1')
     })
@@ -197,8 +201,8 @@ export class TestPostgres implements AsyncDisposable {
   }
 
   /**
-   * Rebuilds a server from a backup of the primary. A killed primary may have more data than its successor,
-   * and then cannot follow it.
+   * Rebuilds a server from a backup of the primary. A killed primary needs this if it has writes that its successor
+   * lacks, because it then cannot become that successor's replica.
    */
   async rebuild(node: string): Promise<void> {
     const { data, port } = this.#server(node)
@@ -230,7 +234,7 @@ export class TestPostgres implements AsyncDisposable {
     this.#signal(node, 'SIGCONT')
   }
 
-  /** One statement, in a transaction of its own on this server. */
+  /** Runs one statement on this server, in a transaction of its own. */
   async query(node: string, text: string): Promise<readonly Readonly<Record<string, unknown>>[]> {
     const database = postgres(this.urls[this.nodes.indexOf(node)]!)
     try {
@@ -266,7 +270,7 @@ export class TestPostgres implements AsyncDisposable {
     this.#configure(data, {
       primary_conninfo: this.#cutOff.includes(node) ? '' : `host=127.0.0.1 port=${port} user=app`,
     })
-    // A paused server reloads its settings when it resumes.
+    // Make the server reload its settings. If it is paused, it handles the signal when it resumes.
     if (server.pid !== undefined) process.kill(server.pid, 'SIGHUP')
     const signal = join(data, 'standby.signal')
     if (existsSync(signal)) return
@@ -274,7 +278,10 @@ export class TestPostgres implements AsyncDisposable {
     chownToNobody(signal)
   }
 
-  /** Each connection of a server is a process of its own. */
+  /**
+   * Sends a signal to a server and its child processes, because PostgreSQL serves each connection in a process of its
+   * own. It does nothing except on Linux.
+   */
   #signal(node: string, signal: NodeJS.Signals): void {
     const { pid } = this.#server(node).process
     if (pid === undefined || process.platform !== 'linux') return
@@ -285,8 +292,8 @@ export class TestPostgres implements AsyncDisposable {
         // The process has already exited.
       }
     }
-    // Signal the parent first, because it spawns the others. A dead parent cannot list its children, so
-    // `kill` ends it last.
+    // Signal the parent first, so that it spawns no more children. SIGKILL is the exception: the children of a dead
+    // parent cannot be listed, so the method `kill` ends the parent afterwards.
     if (signal !== 'SIGKILL') send(pid)
     const path = `/proc/${pid}/task/${pid}/children`
     const children = existsSync(path) ? readFileSync(path, 'utf8') : ''

@@ -10,7 +10,7 @@ export interface ChildCommand {
   readonly name: string
   /** The program and its arguments. */
   readonly command: readonly [file: string, ...args: readonly string[]]
-  /** Polled after a start until it stops throwing. */
+  /** A readiness check. After each start of the program, it is called repeatedly until it no longer throws. */
   readonly ready: () => Promise<unknown>
   /** Environment variables in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>>

@@ -30,9 +30,12 @@ export interface ProcessClusterOptions {
   readonly args?: readonly string[]
   /** Whether nodes accept injected faults (default true). */
   readonly allowFaults?: boolean
-  /** Another tree's `src/server/main.ts`. */
+  /**
+   * The path of the server's entry point. Set it to run another version of Dure, from another checkout's
+   * `src/server/main.ts`.
+   */
   readonly program?: string
-  /** A per-node program, evaluated at every start. Undefined selects `program`. */
+  /** Returns the entry point for one node, and is called at every start. If it returns undefined, `program` is used. */
   readonly programOf?: (node: number) => string | undefined
   /** The directory for data and logs. Defaults to a temporary one that is removed at the end. */
   readonly directory?: string
@@ -71,14 +74,17 @@ export class ProcessCluster implements AsyncDisposable {
   readonly #options: ProcessClusterOptions
   readonly #directory: string
   readonly #members = new Map<number, Member>()
-  /** Nodes that have served requests before, and so must not start with an empty directory. */
+  /**
+   * The nodes that have served requests before. They are restarted without `--initialize` or `--join`, so that they
+   * refuse to start from an empty directory.
+   */
   readonly #known = new Set<number>()
   /** The number of founding nodes. Later nodes join the cluster. */
   readonly #founders: number
   /** The active faults, which also apply to a node that restarts meanwhile. */
   #cuts = new Map<number, Cuts>()
   #peerFaults: Readonly<Record<string, number>> = {}
-  /** The nodes whose messages they affect; undefined for all. */
+  /** The nodes whose outgoing messages `#peerFaults` applies to; undefined for all nodes. */
   #disturbed: readonly number[] | undefined
   #greatest = 0
   /** For each node, resolves when its latest fault update has been delivered. */
@@ -174,8 +180,8 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /**
-   * Stops and forgets a node that is no longer a member. It exits on its own if it learns of its removal
-   * within `waitMs`.
+   * Forgets a node that was removed from the cluster. Waits up to `waitMs` for it to learn of its removal and exit by
+   * itself, and kills it otherwise.
    */
   async dismiss(node: number, waitMs = 0): Promise<void> {
     const { process } = this.#member(node)
@@ -223,7 +229,7 @@ export class ProcessCluster implements AsyncDisposable {
     return this.#process(node).info.ending
   }
 
-  /** Resolves once its process is gone. */
+  /** Resolves once the node's process has exited. */
   async ended(node: number): Promise<void> {
     await waitFor(`node ${node} to end`, WAIT_MS_MAX, async () =>
       this.#process(node).info.state === 'dead' ? true : undefined,

@@ -1,7 +1,10 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 
-/** How far virtual time may advance while no call starts or ends, as during a watch of keys that never change. */
+/**
+ * Virtual time stops advancing once no call has started or ended for this long. Otherwise a call that never ends, such
+ * as a watch of keys that never change, would advance it forever.
+ */
 const QUIET_MS_MAX = 10 * 60_000
 const SLICE_MS = 1_000
 
@@ -14,7 +17,10 @@ export class VirtualTimeDriver {
   /** The `reject` function of each pending call, for when the simulation ends. */
   readonly #waiting = new Set<(reason: unknown) => void>()
   #isRunning = false
-  /** When the longest pending sleep ends. Time before that does not count towards `QUIET_MS_MAX`. */
+  /**
+   * When the longest pending sleep ends. Time before that does not count as inactivity towards the limit
+   * `QUIET_MS_MAX`.
+   */
   #sleepsUntilMs = 0
   /** When a call last started or ended. */
   #stirredMs = 0
@@ -28,7 +34,7 @@ export class VirtualTimeDriver {
     return this.#ended !== undefined
   }
 
-  /** Settles like `call`, and advances time until then. */
+  /** Advances virtual time until the promise `call` resolves or rejects, and returns its outcome. */
   during<Value>(call: Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) return reject(this.#ended.reason)
@@ -59,7 +65,10 @@ export class VirtualTimeDriver {
     return this.during(slept)
   }
 
-  /** Wraps simulated timers so that time advances until they fire. Blocks wait with these timers. */
+  /**
+   * Wraps a simulated runtime's `timer`, so that virtual time advances while a timer is pending. Dure's building blocks
+   * use these timers for their own waits.
+   */
   timerOf(runtime: Pick<Runtime, 'timer'>): Runtime['timer'] {
     return (delayMs, fire) => {
       let over: () => void = () => {}
@@ -96,7 +105,7 @@ export class VirtualTimeDriver {
     } finally {
       this.#isRunning = false
     }
-    // A new call may have started since the last event.
+    // Start advancing time again if a new call began while the loop was finishing.
     if (!isOver()) void this.#run()
   }
 }
