@@ -20,16 +20,19 @@ import { loadDriverPackage } from '../runtime/node/load-driver.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
 import { flushSpans } from '../tracing/flush-spans.ts'
 
-/** The same default as that of the store's `close`. */
+/** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
 const CLOSE_TIMEOUT_MS = 2_000
 
 type ExternalLog = EventLog & AsyncDisposable
 
-/** The long-lived objects behind one `Dure`: what its blocks share, what starts on first use, and the order in which they close. */
+/**
+ * Holds the long-lived objects of one `Dure` client, such as its session, locks and event log. It starts some of them
+ * on first use, and closes them in the right order.
+ */
 export class Components {
   readonly context: BlockContext
   readonly session: ClaimSession
-  /** The log of all topics. */
+  /** The event log that stores the events of all topics. */
   readonly log: EventLog
   readonly transactions: Transactions
   readonly locks: Locks
@@ -42,7 +45,9 @@ export class Components {
   #reservations: Reservations | undefined
   #remoteConsumers: RemoteConsumers | undefined
 
-  /** `externalLog` holds the topics instead of the store, and is closed with it. */
+  /**
+   * If `externalLog` (such as Kafka) is given, topics are stored there instead of in the store. `close` closes it too.
+   */
   constructor(context: BlockContext, externalLog: ExternalLog | undefined) {
     this.context = context
     this.session = new ClaimSession(context)
@@ -58,18 +63,24 @@ export class Components {
     })
   }
 
-  /** Also starts the outbox relay: every process that uses topics is a candidate to run it. */
+  /**
+   * Returns the dependencies of a topic. With an external log it also starts the outbox relay, which forwards committed
+   * events to that log: every process that uses topics is a candidate to run the relay.
+   */
   topicContext(): TopicContext {
     this.#outbox?.startRelay()
     return { ...this.context, log: this.log, session: this.session }
   }
 
-  /** Event stores never use the external log: only the store gives a total order without gaps or duplicates. */
+  /**
+   * Returns the dependencies of an event store. Its events always stay in the store, never in an external log, because
+   * only the store gives a total order without gaps or duplicates.
+   */
   eventStoreContext(): TopicContext {
     return { ...this.context, log: new StoredEventLog(this.context.store), session: this.session }
   }
 
-  /** Callers without options share one instance per name, and with it its circuit breakers. */
+  /** Returns the `Service` with this name. Callers without options share one instance, and so its circuit breakers. */
   service(name: string, options: ServiceOptions | undefined): Service {
     if (options !== undefined) return new Service(this.context, this.session, name, options)
     const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
@@ -108,7 +119,8 @@ export class Components {
     await this.#outbox?.stopRelay()
     if (timeoutMs > 0) await this.databases.flush(leftMs)
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })
-    // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
+    // Closing the reservations stops the timers of their background worker. It is not awaited: the store is closed, so
+    // the worker has lost its claims and its running steps cannot commit.
     void this.#reservations?.close()
     await this.#externalLog?.[Symbol.asyncDispose]()
     await flushSpans(this.context.runtime, options?.timeoutMs)

@@ -67,11 +67,11 @@ import { Components } from './components.ts'
 export interface Counts {
   /** Calls of `transact` that have finished, successfully or not. */
   readonly transactions: number
-  /** Attempts of their functions, including retries after conflicts. */
+  /** How often the functions passed to `transact` were run, including retries after conflicts. */
   readonly transactionRuns: number
   /** Calls of `lock` that acquired the lock. */
   readonly locks: number
-  /** Total time that those calls waited for the lock. */
+  /** Total time that the successful calls of `lock` waited to acquire their locks. */
   readonly lockWaitMs: number
   /** Event store snapshots that were skipped because the state was too large. Such streams load slowly. */
   readonly snapshotsLeftOut: number

@@ -17,7 +17,7 @@ export async function endPreviousSessions(
   try {
     await Promise.all((await sessionLeaseIds(store)).map((id) => store.manualLeases.release(id)))
   } catch (err) {
-    // The directory is still usable, for example for reads while its disk is full.
+    // A failed release is only logged, because the directory is still usable, for example for reads on a full disk.
     new Log(logger).warn(
       { event: 'previous-session-kept', where, err },
       `${where}: cannot release the claims of the previous process, so its work resumes when its lease expires: ${errorText(err)}`,

@@ -5,7 +5,10 @@ import { outboxTopicNames } from '../blocks/topic/outbox-dead-letters.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { Dure } from './dure.ts'
 
-/** Selects the dead letters of the outbox. No queue or consumer group can have this name. */
+/**
+ * The name to pass instead of a queue or consumer group name to get the dead letters of the outbox. No queue or
+ * consumer group can have this name.
+ */
 export const OUTBOX = '+outbox'
 
 /** A dead-lettered job or event. An event also has its topic, and the key by which operators recognize it. */
@@ -54,7 +57,7 @@ const fromEvent = (topic: string, { publishedAtMs, ...letter }: DeadEvent<unknow
   ...letter,
   topic,
   addedAtMs: publishedAtMs,
-  // Drops the arguments: an event's `replay` would treat call options as replacement data.
+  // These wrappers pass no arguments on, because an event's `replay` would treat call options as replacement data.
   replay: () => letter.replay(),
   discard: () => letter.discard(),
 })

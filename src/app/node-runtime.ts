@@ -12,7 +12,7 @@ export interface NodeRuntimeOptions {
   readonly directory?: string
   /** The address to listen on, for example `127.0.0.1:9000`. Port 0 picks a free port. Omit it in a client. */
   readonly listen?: string
-  /** The id by which other members address this one, as in a simulation (default 1). Requires `listen`. */
+  /** The node id of this process, by which its peers address it, as in a simulation (default 1). Requires `listen`. */
   readonly nodeId?: number
   /** The addresses of the other members, by `nodeId`. Requires `listen`. */
   readonly peers?: ReadonlyMap<number, string | readonly string[]>
@@ -42,7 +42,10 @@ export interface NodeRuntime extends Runtime, AsyncDisposable {
   close(): Promise<void>
 }
 
-/** A service has its own protocol, whose version is independent of the wire version of Dure's nodes. */
+/**
+ * Message framing with the protocol version fixed at 1. A service that runs on this runtime has its own protocol, whose
+ * version is independent of the wire version of Dure's nodes.
+ */
 const framing = { ...tcpFraming, versionMin: 1, versionMax: 1 }
 
 /**
@@ -72,7 +75,7 @@ export async function nodeRuntime(options: NodeRuntimeOptions = {}): Promise<Nod
     directory: directory ?? '',
     network: {
       framing,
-      // A client accepts a server with any cluster id.
+      // A client (no `listen`) uses the empty cluster id, which makes it accept a server with any cluster id.
       clusterId: listen === undefined ? '' : clusterId,
       nodeId: listen === undefined ? 0 : (nodeId ?? 1),
       onProblem: options.onProblem ?? warn,

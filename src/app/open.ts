@@ -95,7 +95,10 @@ export async function open(options: OpenOptions): Promise<Dure> {
   }
 }
 
-/** Imports each implementation on demand, so that a client of a cluster does not load the storage code. */
+/**
+ * Opens the store that the options select. Each implementation is imported on demand, so that a client of a cluster
+ * does not load the storage code.
+ */
 async function openStore({
   directory,
   connect,
@@ -141,7 +144,7 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
   const { directory, connect, engine, tls, token, tracing, events } = options
   const storeCount = [directory, connect, engine].filter((each) => each !== undefined).length
   if (storeCount !== 1) {
-    // The message omits the values, which may contain passwords.
+    // The error message lists the names of the options but not their values, which may contain passwords.
     const found = Object.entries(options).map(([name, value]) =>
       value === undefined ? `${name}: undefined` : name,
     )

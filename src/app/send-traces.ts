@@ -49,7 +49,7 @@ export function sendTraces(options: SendTracesOptions): TraceSender {
   return registerTracer(nodeTracingHost(address, headers), service)
 }
 
-/** The messages omit header values, which may be secrets. */
+/** Validates the `headers` option. The error messages omit header values, which may be secrets. */
 function checkHeaders(headers: unknown): void {
   if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers)
     throw new DureError(

@@ -9,23 +9,23 @@ import type { OnTrouble } from './trouble.ts'
 import type { WorkerHealth } from './worker-health.ts'
 
 export interface TaskOptions {
-  /** Names the block in messages: `queue mails`. */
+  /** The kind and name of the block that owns the task, as shown in log and error messages, such as `queue mails`. */
   readonly where: string
-  /** Completes "cannot …" in messages: `claim jobs`. */
+  /** What the task does, as a verb phrase that follows "cannot" in error messages, such as `claim jobs`. */
   readonly action: string
-  /** Lists the task in `dure.health()` until `close`. */
+  /** If set, `dure.health()` lists the task as a worker of this kind and name until the task is closed. */
   readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
   /** Another task of the same worker. `dure.health()` reports the failures of this task under that parent. */
   readonly parent?: BackgroundTask | undefined
   readonly onTrouble?: OnTrouble | undefined
-  /** Called together with `onTrouble`, with the error itself. Must not throw. */
+  /** Called with the error when the task fails permanently, in addition to `onTrouble`. Must not throw. */
   readonly onPermanentError?: (error: unknown) => void
 }
 
 const TRANSIENT_BACKOFF: JitteredBackoff = { firstMs: 250, maxMs: 2_000, jitter: 'equal' }
 /**
- * A permanent error is retried too, slowly, so that the task resumes once an operator has granted the role or repaired
- * the row.
+ * The backoff after a permanent error, such as a missing role or a corrupt row. Such errors are retried too, slowly, so
+ * that the task resumes once an operator has fixed the cause.
  */
 const PERMANENT_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 10_000, jitter: 'equal' }
 
@@ -38,8 +38,9 @@ interface Failure {
 }
 
 /**
- * The failure state of one kind of background work. It backs off, logs when a failure starts and when it ends, passes
- * permanent errors to `onTrouble`, and keeps the state that `dure.health()` reports.
+ * Tracks the failures of one kind of background work, such as claiming jobs. It computes the backoff, logs when
+ * failures start and when they end, passes permanent errors to `onTrouble`, and keeps the state that `dure.health()`
+ * reports.
  */
 export class BackgroundTask {
   readonly #context: BlockContext
@@ -114,8 +115,8 @@ export class BackgroundTask {
   }
 
   /**
-   * Like `retryUntilStopped`, for work that lasts as long as a lease: only its signal ends the retries, and every
-   * failure is recorded.
+   * Retries `operation` after any error until the signal fires, for work that lasts as long as a lease. Unlike in
+   * `retryUntilStopped`, a closed store does not end the retries, and every failure is recorded.
    */
   retryUntilAborted<Result>(
     signal: AbortSignal,
@@ -162,7 +163,7 @@ export class BackgroundTask {
     )
   }
 
-  /** The task has ended permanently, with an error that the caller has reported. */
+  /** Marks the task as permanently failed in `dure.health()`. It logs nothing: the caller has reported the error. */
   stop(error: unknown): void {
     this.#failure = { error, count: 1, reported: 'failed', sinceMs: this.#context.runtime.clock.wallMs() }
   }
@@ -173,15 +174,15 @@ export class BackgroundTask {
   }
 
   /**
-   * The store works, but the application's handler keeps failing. The caller reports that; this only sets the health
-   * state.
+   * Marks the task as `degraded` in `dure.health()`: the store works, but the application's handler keeps failing. It
+   * logs nothing, because the caller reports the error.
    */
   degrade(error: unknown): void {
     this.#degraded ??= { error, sinceMs: this.#context.runtime.clock.wallMs() }
     this.#degraded.error = error
   }
 
-  /** Ends the state that `degrade` began. */
+  /** Clears the `degraded` health state that `degrade` has set. */
   restore(): void {
     if (this.#degraded === undefined) return
     this.#degraded = undefined
@@ -212,7 +213,8 @@ export class BackgroundTask {
       this.#options.onPermanentError?.(error)
       return 'failed'
     }
-    // A reader that fell behind simply reads again. That is worth a warning only if it repeats.
+    // `compacted` and `snapshot-expired` mean that a reader needed history that the store has discarded. It simply
+    // reads again, so the first such error is not logged.
     const isRoutine = count === 1 && (hasCode(error, 'compacted') || hasCode(error, 'snapshot-expired'))
     if (before !== undefined || isRoutine) return before
     logOf(this.#context).warn(

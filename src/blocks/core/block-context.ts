@@ -10,8 +10,8 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
   /**
-   * Replaces `timer` for a poll, so that a virtual clock can skip idle time. While the store does not change, it may fire
-   * as late as `dueInMs`, the first time at which the poll could find something new.
+   * Replaces `timer` for the wait between two polls, so that a simulation's virtual clock can skip idle time. While the
+   * store does not change, it may fire as late as `dueInMs`, the first time at which a poll could find something new.
    */
   readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
   /**
@@ -29,8 +29,8 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   /** The default logger. A simulated runtime has none. */
   readonly logger?: Logger | undefined
   /**
-   * Stores errors without their stacks. A stack holds paths of the machine, so a seed would not reproduce a simulated
-   * run elsewhere.
+   * If true, errors are stored without their stack traces. A stack trace contains file paths of the machine, so with it
+   * the same seed would not reproduce a simulated run on another machine.
    */
   readonly omitsStacks?: boolean
   /**
@@ -50,7 +50,7 @@ export interface BlockContext {
    * The logger and the worker list of the client. Access it through `logOf` and `monitorOf`, which handle its absence.
    */
   readonly monitor?: Monitor
-  /** How long the claims of this process outlive its last keep-alive; see `open`. */
+  /** How long the claims of this process (its jobs, locks and leaderships) outlive its last keep-alive; see `open`. */
   readonly livenessTimeoutMs?: number | undefined
 }
 
@@ -84,10 +84,13 @@ export function sleep(runtime: Timers, delayMs: number, signal?: AbortSignal): P
 
 /** Resolves after `delayMs`, or as soon as the signal fires. */
 export const pause = (runtime: Timers, delayMs: number, signal?: AbortSignal): Promise<void> =>
-  // `sleep` rejects only for the signal, which the caller checks.
+  // `sleep` rejects only when the signal fires. The caller checks the signal itself, so the error is dropped.
   sleep(runtime, delayMs, signal).catch(() => undefined)
 
-/** The error of a call whose signal fired. Its outcome is `failed`, so use it only if no write may be in flight. */
+/**
+ * Creates the error for a call whose abort signal fired. The error's outcome is `failed` (nothing was written), so use
+ * it only if no write may be in flight.
+ */
 export const aborted = (signal: AbortSignal | undefined): DureError =>
   new DureError('aborted', 'the signal of this call was aborted', { cause: signal?.reason })
 

@@ -4,16 +4,19 @@ import type { BlockContext } from './block-context.ts'
 import { logOf } from './monitor.ts'
 
 interface OptionRules<Options> {
-  /** The call, as the application writes it: `queue.add`. */
+  /** The name of the API call whose options are checked, as shown in messages, such as `queue.add`. */
   readonly call: string
   readonly names: Names<Options>
-  /** Names that are refused. */
+  /** Option names that make the call throw, instead of being ignored with a warning. */
   readonly misplaced?: Misplaced
   /** Names that other libraries use, each with advice that names the equivalent in Dure. */
   readonly foreign?: Readonly<Record<string, string>>
 }
 
-/** Refuses what `checkNames` refuses, and warns once about every other option that has no effect. */
+/**
+ * Checks the names in an options object. Throws for the names that `checkNames` rejects, and logs one warning for every
+ * other unknown option, because it has no effect.
+ */
 export function checkOptionNames<Options extends object>(
   context: Pick<BlockContext, 'runtime' | 'monitor'>,
   options: Options,

@@ -4,8 +4,8 @@ import type { AttemptCounts } from './failure-policy.ts'
 import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
 
 /**
- * When this many different jobs fail without a success between them, the cause is probably a service that they all
- * need.
+ * The breaker opens when this many different jobs fail without a success between them, because the cause is then
+ * probably a service that they all need.
  */
 const DISTINCT_FAILURES = 5
 /**
@@ -28,13 +28,15 @@ const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 export class CircuitBreaker {
   readonly #clock: Clock
   readonly #outageMs: number
-  /** Ids of the latest failures, the newest last. */
+  /** Ids of the jobs or events that failed most recently, the newest last. */
   #failed: string[] = []
   #isOpen = false
   #probes = 0
   #probeAtMs = 0
 
-  /** With one attempt there are no retries to protect, so the breaker never opens; neither does it with `outageMs: 0`. */
+  /**
+   * The breaker never opens if `outageMs` is 0, or if `attempts` is 1, because there are then no retries to protect.
+   */
   constructor(
     clock: Clock,
     {
@@ -50,7 +52,7 @@ export class CircuitBreaker {
     return this.#isOpen
   }
 
-  /** The time until the next probe may start; 0 if it may start now. */
+  /** The time until the open breaker lets the next probe (a trial retry) start; 0 if it may start now. */
   get probeInMs(): number {
     return Math.max(0, this.#probeAtMs - this.#clock.monotonicMs())
   }
@@ -71,9 +73,9 @@ export class CircuitBreaker {
   }
 
   /**
-   * Whether this job may run only as a probe. Its first retry is never held back, because a job that failed once by
-   * chance cannot be distinguished from those that always fail. A job that has been failing for `outageMs` is no longer
-   * protected, and uses up its attempts.
+   * Whether the open breaker delays this job's retry until the job is chosen as a probe (a trial run). A first retry is
+   * never delayed, because a job that failed once by chance cannot be distinguished from those that always fail. A job
+   * that has been failing for `outageMs` is no longer delayed either, and uses up its attempts.
    */
   holdsBack({ counted, spared = 0, failedAt }: AttemptCounts): boolean {
     if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false

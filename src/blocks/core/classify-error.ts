@@ -2,7 +2,7 @@ import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 
 const TRANSIENT: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   ...(['timeout', 'unavailable', 'not-leader', 'overloaded'] as const),
-  // These go away when the caller reads again, or opens a new session.
+  // These errors are transient too: they go away when the caller reads again, or opens a new session.
   ...(['session-expired', 'snapshot-expired', 'compacted', 'lease-lost'] as const),
 ])
 

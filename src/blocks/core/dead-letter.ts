@@ -5,7 +5,10 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 /** A job or an event that has failed permanently. It is kept until it is replayed or discarded. */
 export interface BaseDeadLetter<Data = unknown> {
   readonly id: string
-  /** The stored data if the schema rejects it, and a string if it is not JSON. */
+  /**
+   * The data of the job or event. If the schema rejects it, this is the unvalidated JSON value; if it is not JSON, a
+   * string.
+   */
   readonly data: Data
   readonly attempts: number
   /** The error of the first attempt. */
@@ -16,9 +19,12 @@ export interface BaseDeadLetter<Data = unknown> {
   readonly errorDetails?: ErrorDetails
   /** The time of the failure, in Unix milliseconds. */
   readonly failedAtMs: number
-  /** Passes it to the handler again, with all its attempts. False if it is no longer a dead letter. */
+  /**
+   * Passes the job or event to its handler again, with the attempt count reset. Returns false if it is no longer a dead
+   * letter.
+   */
   replay(options?: CallOptions): Promise<boolean>
-  /** Removes it. False if it is no longer a dead letter. */
+  /** Deletes the dead letter. Returns false if it was already replayed or discarded. */
   discard(options?: CallOptions): Promise<boolean>
 }
 

@@ -1,6 +1,9 @@
 import { errorDetails } from '../../foundation/error-details.ts'
 
-/** The text is stored with a job or an event, which may fail many times. */
+/**
+ * Maximum length of an error summary. It is limited because it is stored with a job or an event, which may fail many
+ * times.
+ */
 const CHARACTERS_MAX = 2_000
 
 /**
@@ -11,7 +14,7 @@ export function errorText(error: unknown): string {
   const { name, message, cause } = errorDetails(error)
   const isPlain = message !== '' && (name === 'Error' || name === 'DureError')
   const own = isPlain ? message : `${name}: ${message}`
-  // `fetch failed` has its reason in the cause.
+  // Include the cause's message, because an error such as `fetch failed` gives its real reason only there.
   const reason = cause?.stack === undefined ? undefined : cause.message || cause.code
   const addsSomething = reason !== undefined && !own.includes(reason)
   return (addsSomething ? `${own}: ${reason}` : own).slice(0, CHARACTERS_MAX)

@@ -9,8 +9,9 @@ import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
 /**
- * Longer than most outages. If every job fails, poison jobs look like an outage, so the protection of their attempts
- * must end.
+ * The default of `outageMs`: how long a job's failures use no attempts while the circuit breaker is open. It is longer
+ * than most outages. It must be finite, because jobs that can never succeed look like an outage if no other job
+ * succeeds.
  */
 export const DEFAULT_OUTAGE_MS = 60 * 60_000
 /** A compensation or a saga replay that has failed for this long makes its saga `stuck`. */
@@ -26,10 +27,13 @@ export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000
 
 /** The longest delay: about a thousand years. A due time has to fit into a row key. */
 export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
-/** The limit of a timer, about 24 days. */
+/** The longest timeout that a JavaScript timer supports, about 24 days. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
-/** A retry at a time that the application chooses. A snooze uses no attempt, and does not count for the circuit breaker. */
+/**
+ * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure uses no attempt and does
+ * not count toward opening the circuit breaker.
+ */
 export type RetryLater = { readonly retryInMs: number } | { readonly snoozeMs: number }
 
 /**
@@ -38,7 +42,10 @@ export type RetryLater = { readonly retryInMs: number } | { readonly snoozeMs: n
  */
 export type AfterError = 'retry' | 'dead-letter' | 'skip' | RetryLater
 
-/** `fail` is a permanent failure: a job or an event is dead-lettered, and a saga step throws. */
+/**
+ * What to do after a handler has thrown. `fail` makes the failure permanent: a job or an event is dead-lettered, and a
+ * saga step throws.
+ */
 export type FailureAction = 'retry' | 'fail' | 'skip' | RetryLater
 
 /** The delay before a retry: a fixed number, or a function of the attempt that has failed, starting at 1. */
@@ -76,7 +83,9 @@ interface FailureOptions<Item> {
 
 interface Handler {
   readonly kind: 'job' | 'event' | 'step'
-  /** Names the block in messages: `queue mails`. */
+  /**
+   * The kind and name of the block that runs the handler, as shown in log and error messages, such as `queue mails`.
+   */
   readonly where: string
 }
 
@@ -99,7 +108,10 @@ export class FailurePolicy<Item> {
     return this.#options.attempts ?? DEFAULT_ATTEMPTS
   }
 
-  /** Calls `onError`, and returns the action that it requests. If it throws or returns anything else, that is a retry. */
+  /**
+   * Calls `onError`, and returns the action that it requests. If it throws or returns no valid action, the default is a
+   * retry.
+   */
   async requestedAction(error: unknown, item: Item): Promise<FailureAction> {
     const { kind, where } = this.#handler
     const verdict = await callHook(this.#context, { hook: 'onError', where }, () =>
@@ -112,7 +124,8 @@ export class FailurePolicy<Item> {
         return { [name]: delayMs } as RetryLater
     }
     if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
-    // Job data that cannot be decoded now will fail every retry. An event is decoded before its handler is called.
+    // A job whose data cannot be decoded (`corrupt`) is dead-lettered at once, because every retry would fail too.
+    // Events need no such rule: they are decoded before their handler is called.
     return verdict === 'dead-letter' || (kind === 'job' && hasCode(error, 'corrupt')) ? 'fail' : 'retry'
   }
 
@@ -142,13 +155,16 @@ export class FailurePolicy<Item> {
     }
   }
 
-  /** The application's backoff. Undefined if it has none, or if that is faulty, which is logged. */
+  /**
+   * Returns the retry delay from the application's `backoffMs` option. Undefined if the option is not set, or if its
+   * function throws or returns an invalid delay, which is logged.
+   */
   #backoffMs(attempt: number): number | undefined {
     const { backoffMs: own } = this.#options
     if (typeof own !== 'function') return own
     try {
       const delayMs = own(attempt)
-      // An exponential function overflows after enough attempts.
+      // Cap the delay, because an exponential backoff function reaches huge values or Infinity after enough attempts.
       if (delayMs > DELAY_MS_MAX) return DELAY_MS_MAX
       return this.#isDelay(delayMs, 'the result of backoffMs') ? delayMs : undefined
     } catch (err) {
@@ -192,7 +208,10 @@ export function checkDelay(name: string, value: unknown): void {
     refuseArgument(`${name} is ${described(value)}`, 'use a number of milliseconds from 0, up to 1,000 years')
 }
 
-/** Throws `invalid` for a malformed option. The limit of `attempts` differs between blocks, so each block checks that. */
+/**
+ * Validates the failure-handling options of a handler, and throws `invalid` for a malformed one. `attempts` is checked
+ * by each block instead, because its limit differs between blocks.
+ */
 export function checkFailureOptions(
   options: { readonly [Name in 'onError' | 'outageMs' | 'onTrouble' | 'backoffMs' | 'timeoutMs']?: unknown },
 ): void {

@@ -22,7 +22,7 @@ export interface Closable extends AsyncDisposable {
 
 /** The two stages of a worker's shutdown. Each is called at most once, and `stop` first. */
 export interface Shutdown {
-  /** Stops claiming. Resolves when the work in flight has ended or was released. */
+  /** Stops claiming new work. Resolves when the work in flight has ended or was released. */
   stop(): Promise<void>
   /** Aborts the signals of the running handlers with this reason, and starts to release their work. */
   release(reason: DureError): void
@@ -47,7 +47,8 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
     if (!isReleased)
       shutdown.release(new DureError('closed', `${where}: the worker was closed before the handler finished`))
     isReleased = true
-    // If the store cannot be reached, the work passes to other workers when this process's lease ends.
+    // Wait only briefly for the release. If the store is unreachable, other workers get the work when this process's
+    // lease ends.
     await Promise.race([stopping, pause(runtime, RELEASE_TIMEOUT_MS, stopped.signal)])
   }
   const worker: Closable = { close, [Symbol.asyncDispose]: () => close() }

@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { BlockContext } from './block-context.ts'
 import { logOf } from './monitor.ts'
 
-/** A handler that is still running this long after its signal fired is logged. */
+/** A handler that is still running this long after its abort signal fired is logged as ignoring the signal. */
 const IGNORED_SIGNAL_MS = 5_000
 
 /**
@@ -21,7 +21,10 @@ export class HandlerRun {
   #hasEnded = false
   readonly #onClaimLost = (): void => this.#controller?.abort(this.#claimSignal.reason)
 
-  /** `claimSignal` fires when the claim may be lost. That aborts the handler's signal, but is not an interruption. */
+  /**
+   * `claimSignal` fires when this process may have lost its claim on the work. That aborts the handler's signal, but
+   * `run` keeps waiting for the handler, unlike after `interrupt`.
+   */
   constructor(context: BlockContext, where: string, claimSignal: AbortSignal) {
     this.#context = context
     this.#where = where
@@ -64,14 +67,18 @@ export class HandlerRun {
     )
   }
 
-  /** Has no effect once the handler has ended or was interrupted. */
+  /**
+   * Aborts the handler's signal and makes `run` reject with `reason`. Has no effect once the handler has ended or was
+   * interrupted.
+   */
   interrupt(reason: DureError): void {
     if (this.#hasEnded || this.#interruption !== undefined) return
     this.#interruption = { reason }
     this.#timer?.cancel()
     this.#claimSignal.removeEventListener('abort', this.#onClaimLost)
     this.#reject?.(reason)
-    // The timer would keep a process alive that is shutting down.
+    // Start a timer that logs a handler that ignores its signal. Not during shutdown, when it would keep the process
+    // alive.
     if (this.#reject !== undefined && reason.code !== 'closed')
       this.#timer = this.#context.runtime.timer(IGNORED_SIGNAL_MS, () => this.#logOverrun())
     this.#controller?.abort(reason)

@@ -17,12 +17,14 @@ export interface Health {
 
 export interface ConnectionHealth {
   readonly state: 'up' | 'down' | 'closed'
-  /** How long the probe took. */
+  /** How long the health check's read of the store took. */
   readonly latencyMs: number
   readonly error?: string
 }
 
-/** Every user may read the rows of sessions, so the probe needs no role. */
+/**
+ * The key that the health check reads. It is among the session rows, which every user may read, so no role is needed.
+ */
 const PROBE_KEY = utf8('+session\0health')
 const PROBE_TIMEOUT_MS = 2_000
 

@@ -2,14 +2,19 @@ import { errorDetails, errorFromDetails } from '../../foundation/error-details.t
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import { redactPasswords } from '../../foundation/redact.ts'
 
-/** `event` is a stable name, `where` names the block (`queue mails`), and `err` may be any thrown value. */
+/**
+ * The structured fields of a log entry. `event` is a stable name for what happened, `where` names the block (such as
+ * `queue mails`), and `err` may be any thrown value.
+ */
 export interface EntryFields extends LogFields {
   readonly event: string
   readonly where?: string
   readonly err?: unknown
 }
 
-/** Bounds the memory of `warnOnce` when its keys come from user data. */
+/**
+ * Maximum number of warnings that `warnOnce` remembers. It bounds memory when the warnings' keys come from user data.
+ */
 const REMEMBERED_WARNINGS_MAX = 10_000
 
 /** The logger of the blocks. It redacts passwords, and never throws. */
@@ -29,7 +34,7 @@ export class Log {
     this.#write('info', fields, message)
   }
 
-  /** An audit record must not be dropped, so a logger without `info` gets it as a warning. */
+  /** Logs an audit record at `info` level. It must not be dropped, so a logger without `info` gets it as a warning. */
   audit(fields: Omit<EntryFields, 'event'>, message: string): void {
     this.#write(this.#logger?.info === undefined ? 'warn' : 'info', { ...fields, event: 'audit' }, message)
   }

@@ -25,7 +25,10 @@ interface Monitored {
 
 const fallbacks = new WeakMap<object, Monitor>()
 
-/** A context that no `Dure` built, such as that of a command or a workload, logs to the logger of its runtime. */
+/**
+ * Returns the monitor (log and worker list) of a context. A context that no `Dure` built, such as that of a CLI command
+ * or a test workload, has none, and gets one that logs to its runtime's logger.
+ */
 export function monitorOf({ monitor, runtime }: Monitored): Monitor {
   if (monitor !== undefined) return monitor
   const fallback = fallbacks.get(runtime) ?? new Monitor(runtime.logger)
@@ -40,9 +43,9 @@ interface TroubleReport {
   readonly where: string
   /** The thrown value. */
   readonly error: unknown
-  /** What happened, without `where` and the error: `job 7 was dead-lettered after 5 attempts`. */
+  /** What happened, without the block's name and the error text, such as `job 7 was dead-lettered after 5 attempts`. */
   readonly summary: string
-  /** Further fields of the log entry. Its `event` is `kind` by default. */
+  /** Additional fields of the log entry. If they include no `event`, `kind` is used as the event name. */
   readonly fields?: Partial<EntryFields>
 }
 

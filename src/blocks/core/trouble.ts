@@ -5,8 +5,8 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 export type OnTrouble = (trouble: Trouble) => unknown
 
 /**
- * Rejects anything but a function. A likely mistake is to pass a URL without `webhook`, which would send no
- * notifications.
+ * Throws unless the `onTrouble` option is a function or undefined. A likely mistake is to pass a URL instead of
+ * `webhook(url)`, which would send no notifications.
  */
 export function checkOnTrouble(onTrouble: unknown): void {
   if (onTrouble === undefined || typeof onTrouble === 'function') return

@@ -20,8 +20,8 @@ export interface WorkerHealth {
    * - `failed`: a permanent error, such as a missing role. It needs an operator.
    */
   readonly state: 'running' | 'degraded' | 'retrying' | 'failed'
-  /** When it entered this state, in milliseconds since 1970. */
+  /** When the worker entered its current state, in milliseconds since 1970. */
   readonly sinceMs: number
-  /** The latest error, unless it is `running`. */
+  /** The worker's latest error. Absent while its state is `running`. */
   readonly error?: string
 }

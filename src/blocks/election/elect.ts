@@ -54,8 +54,9 @@ const closedError = (name: string): DureError =>
   )
 
 /**
- * See `Dure.elect`. A block that is built on an election passes its own `task`: failures of the election are then reported through that
- * task and retried, and the block closes it. The block also decides how `dure.close` ends its election.
+ * Joins a leader election; see `Dure.elect`. A block that is built on an election passes its own `task`: failures of
+ * the election are then reported through that task and retried, and the block closes it. The block also decides how
+ * `dure.close` ends its election.
  */
 export function elect(
   context: BlockContext,
@@ -92,8 +93,8 @@ export function elect(
     task ?? new BackgroundTask(context, { where, action: 'campaign', worker: { kind: 'election', name } })
 
   const win = (): Promise<Held> => {
-    // Each campaign has a new owner id. After an outage the store may still have the row of the previous term, and
-    // waiting behind that row must not count as a deadlock.
+    // Each campaign uses a new lock owner id. After an outage the store may still have this process's lock row from the
+    // previous term, and with the same id, waiting behind that row would be reported as a deadlock.
     const owner = context.runtime.random.id().toString(36)
     return queues.wait(name, { permits: 1, owner, isNested: false, signal, task: campaign })
   }
@@ -114,7 +115,8 @@ export function elect(
           if (!termEnd.signal.aborted)
             await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))
         } catch (error) {
-          // After the term has ended, an error is the handler's reaction to its signal.
+          // An error after the leadership has ended is ignored, because it is the function's reaction to its abort
+          // signal.
           if (!termEnd.signal.aborted) throw error
         }
         if (!signal.aborted) recordError(span, held.lease.signal.reason)
@@ -157,7 +159,8 @@ export function elect(
   const worker = closable(context, where, {
     async stop() {
       closing.abort(closedError(name))
-      // The candidate's own `close` throws the error. `dure.close` must still close the store.
+      // Save the error instead of throwing it, because `dure.close` calls this and must go on to close the store. The
+      // candidate's own `close` rethrows it.
       await ended.catch((error: unknown) => (failure = { error }))
       if (task === undefined) campaign.close()
     },

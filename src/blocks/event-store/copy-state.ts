@@ -2,12 +2,17 @@ import { isEnumMember, kindOf } from './state-classes.ts'
 
 type Fields = Record<PropertyKey, unknown>
 
-/** Returns the object that replaces an instance with hidden state in a copy. */
+/**
+ * Called while a state is copied, for a class instance whose private fields cannot be copied. Returns the object to use
+ * in its place.
+ */
 export type CopyHidden = (instance: object, isMutable: boolean) => object
 
 export interface StateCopy<State> {
   readonly state: State
-  /** Whether it has only ordinary objects, arrays, maps, sets and dates, so that `copyPlainState` can copy it. */
+  /**
+   * Whether the state has only ordinary objects, arrays, maps, sets and dates, so that `copyPlainState` can copy it.
+   */
   readonly isPlain: boolean
 }
 
@@ -48,7 +53,7 @@ export function copyState<State>(original: State, copyHidden: CopyHidden): State
       const property = Object.getOwnPropertyDescriptor(value, name)!
       const isOrdinary = 'value' in property && property.enumerable && typeof name === 'string'
       if (!isOrdinary || isCollection || name === '__proto__') isPlain = false
-      // An assignment could reach a setter of the prototype.
+      // Assign only a name that the copy does not inherit, because an assignment could call a setter of the prototype.
       if (isOrdinary && !(name in copy)) copy[name] = copyOf(property.value)
       else if (!('value' in property)) Object.defineProperty(copy, name, property)
       else Object.defineProperty(copy, name, { ...property, value: copyOf(property.value), writable: true })
@@ -57,7 +62,7 @@ export function copyState<State>(original: State, copyHidden: CopyHidden): State
   return { state, isPlain }
 }
 
-/** A faster `copyState`, for a state that it found to be plain. */
+/** Deep-copies a state faster than `copyState`. Use it only for a state for which `copyState` returned `isPlain`. */
 export function copyPlainState<State>(original: State): State {
   if (typeof original !== 'object' || original === null) return original
   const copies = new Map<object, object>()
@@ -99,7 +104,7 @@ function emptyLike(value: object): object {
 
 /** Copies the entries of a map or a set. Returns false for an object whose content is in its properties. */
 function copyEntries(value: object, copy: object, copyOf: (value: unknown) => unknown): boolean {
-  // A subclass may override `set` and `add`.
+  // Call the built-in `set` and `add`, because a subclass may override them.
   if (value instanceof Map) {
     for (const [key, item] of value) Map.prototype.set.call(copy, copyOf(key), copyOf(item))
   } else if (value instanceof Set) {
@@ -108,9 +113,12 @@ function copyEntries(value: object, copy: object, copyOf: (value: unknown) => un
   return true
 }
 
-/** Undefined for an instance that can be copied property by property. */
+/**
+ * Copies an object that cannot be copied property by property, such as binary data or an instance with private fields.
+ * Returns undefined for any other object.
+ */
 function copyWhole(value: object, copyHidden: CopyHidden): object | undefined {
-  // `slice` of a Buffer would share its memory.
+  // Use the `slice` of Uint8Array, which copies. A Buffer's own `slice` would share its memory.
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof RegExp) {
     return structuredClone(value)

@@ -51,14 +51,14 @@ export interface EventStoreOptions<State, Event> {
 }
 
 export interface DecideOptions extends CallOptions {
-  /** Deduplicates the decision: for 24 hours, calls with this key append events at most once. */
+  /** Deduplicates calls of `decide`: for 24 hours, calls with this key append events at most once. */
   readonly idempotencyKey?: string
   /**
    * The expected version. Unless the stream has exactly this many events (0 if new), the call fails with
    * `comparison-failed`.
    */
   readonly ifLength?: number
-  /** Nothing is appended once one of these claims is lost. */
+  /** Claims, such as a lock, that must still be held. Nothing is appended once one of them is lost. */
   readonly holding?: Claim | readonly Claim[]
 }
 
@@ -145,7 +145,7 @@ export class EventStore<State, Event> {
   readonly #publish: (events: readonly NewEvent[]) => Operation
   readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
-  /** The latest pending decision of this process for each stream. */
+  /** For each stream, the latest unfinished `decide` call of this process. The next call waits for it. */
   readonly #pending = new Map<string, Promise<void>>()
 
   constructor(
@@ -236,7 +236,7 @@ export class EventStore<State, Event> {
     }
   }
 
-  /** `topic` has the events of all streams, for projections. */
+  /** Gives projections access to the topic that holds the events of all streams. */
   get [internal](): { readonly topic: Topic<Event> } {
     return { topic: this.#topic }
   }
@@ -265,8 +265,8 @@ export class EventStore<State, Event> {
       const cached = reader.cached(rows)
       const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
       if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
-        // A decision with this idempotency key has committed, possibly after `before` was loaded, so load the state
-        // again.
+        // An earlier call with this idempotency key has committed, possibly after `before` was loaded, so load the
+        // state again and return it.
         return reader.stateOf(rows, await reader.load(rows, call()), call)
       }
       const isFresh = before !== cached
@@ -277,10 +277,11 @@ export class EventStore<State, Event> {
           throw new DureError('comparison-failed', `${found}: read it again and retry the decision`)
         }
         const decided = decide(await reader.stateOf(rows, before, call))
-        // No `await` for a synchronous function: it may reuse its event objects in the next decision.
+        // A synchronous function's events are encoded without an `await` first, because it may reuse and mutate the
+        // same event objects in its next call.
         events = await this.#encode(Array.isArray(decided) ? decided : await decided)
       } catch (error) {
-        // The function may have thrown because the cached state was stale.
+        // The application's function may have thrown only because the cached state was stale. If so, run it again.
         if (isFresh || !(await this.#hasChanged(rows, before, call()))) throw error
         continue
       }
@@ -358,7 +359,7 @@ export class EventStore<State, Event> {
     return this.#versions.read(copyValue(stored))
   }
 
-  /** Captures all events before it returns. */
+  /** Encodes the events to append. Their content is read before this returns, so later mutations have no effect. */
   #encode(events: readonly Event[]): Promise<Uint8Array[]> {
     if (!Array.isArray(events))
       refuseArgument(`the decision returned ${described(events)}`, 'return an array of events')
@@ -407,7 +408,10 @@ export class EventStore<State, Event> {
     return { after: { isolated: this.#reader.isolate(state), length, snapshotAt }, operations, published }
   }
 
-  /** Undefined for a state that cannot be stored. The decision succeeds without the snapshot. */
+  /**
+   * Returns the operation that stores a snapshot, or undefined if the state cannot be stored. The events are then
+   * appended without a snapshot.
+   */
   #snapshotWrite(rows: StreamRows, version: number, snapshot: Snapshot<State>): Operation | undefined {
     try {
       return { kind: 'put', key: rows.snapshot, value: encodeSnapshot(version, snapshot) }
@@ -428,7 +432,10 @@ export class EventStore<State, Event> {
   }
 }
 
-/** The schema for the topic. It upcasts events on read; writes were already validated by `decide`. */
+/**
+ * The schema of the topic that holds an event store's events. It upcasts old events when they are read; new ones were
+ * already validated by `decide`.
+ */
 const anyVersion = <Event>(versions: EventVersions<Event>): StandardSchema<Event> => ({
   '~standard': {
     version: 1,

@@ -40,7 +40,10 @@ export class EventVersions<Event> {
     this.#hasUpcasts = Object.keys(upcasts).length > 0
   }
 
-  /** Encodes an event as JSON, and captures it before returning. Throws `invalid` if it fails validation. */
+  /**
+   * Encodes an event as JSON. The caller may mutate the event as soon as this returns. Throws `invalid` if it fails
+   * validation.
+   */
   write(event: Event): Uint8Array | Promise<Uint8Array> {
     return this.#hasUpcasts ? this.#writeWithVersion(event) : this.#encode(event)
   }

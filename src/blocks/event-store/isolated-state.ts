@@ -5,10 +5,11 @@ import { logOf } from '../core/monitor.ts'
 import { type CopyHidden, copyPlainState, copyState } from './copy-state.ts'
 import { factoryOf, fingerprint } from './state-classes.ts'
 
-/** A state that application code has no reference to. */
+/** A private copy of a stream's state, which application code has no reference to and so cannot mutate. */
 export interface IsolatedState<State> {
   /**
-   * Returns a copy for the caller. Undefined if none can be made; the state must then be folded from its events again.
+   * Returns a copy of the state for the caller. Undefined if it cannot be copied; the caller must then rebuild it from
+   * the stream's events.
    */
   take(): { readonly state: State } | undefined
 }
@@ -46,7 +47,7 @@ export class StateIsolator<State> {
     })
   }
 
-  /** A new initial state. */
+  /** Returns a fresh copy of the initial state. */
   initial(): State {
     const taken = this.#initial.take()
     if (taken !== undefined) return taken.state
@@ -55,7 +56,7 @@ export class StateIsolator<State> {
     throw new DureError('invalid', `${this.#where}: ${found}: ${ADVICE}`)
   }
 
-  /** Takes ownership of a state that `evolve` returned. */
+  /** Wraps a state that `evolve` returned, so that it can be cached and the application only ever receives copies. */
   isolate(state: State): IsolatedState<State> {
     let isCopyable = true
     const isolated = this.#isolate(state, (instance) => {
@@ -78,7 +79,8 @@ export class StateIsolator<State> {
     }
     const { state, isPlain } = copyState(original, copyHidden)
     if (isPlain) return { take: () => ({ state: copyPlainState(state) }) }
-    // A shared instance can still be mutated, for example through an array that a getter returns.
+    // An instance that is shared instead of copied can still be mutated, for example through an array that a getter
+    // returns. Fingerprints detect that.
     const fingerprints = [...shared].map((instance) => [instance, fingerprint(instance)] as const)
     const isIntact = () => fingerprints.every(([instance, before]) => fingerprint(instance) === before)
     return { take: () => (isIntact() ? copyState(state, copyHidden) : undefined) }

@@ -7,24 +7,27 @@ import { stateFromJson, stateToJson } from './state-json.ts'
 
 export interface Snapshot<State> {
   readonly state: State
-  /** The number of events that the state includes. */
+  /** The number of the stream's events that have been applied to the snapshot's state. */
   readonly length: number
 }
 
 /**
- * Earlier releases stored the version as a number, and the state as plain JSON, which may have lost a Set or a NaN.
- * With a string here, each format looks like another version to readers of the other one, so they ignore it.
+ * Encodes the application's snapshot version as a string. Older Dure releases stored it as a number, and the state as
+ * plain JSON, which may have lost a Set or a NaN. A string never equals a number, so old and new releases ignore each
+ * other's snapshots.
  */
 const storedVersion = (version: number): string => `tagged-${version}`
 
-/** Throws `invalid` for a state that would not be restored exactly, or is too large. */
+/** Encodes a snapshot. Throws `invalid` for a state that would not be restored exactly, or is too large. */
 export function encodeSnapshot<State>(version: number, { state, length }: Snapshot<State>): Uint8Array {
   const bytes = utf8(JSON.stringify({ version: storedVersion(version), state: stateToJson(state), length }))
   if (bytes.length <= limits.valueBytesMax) return bytes
   throw new DureError('invalid', `the state has ${bytes.length} bytes; the limit is ${limits.valueBytesMax}`)
 }
 
-/** Returns undefined for a snapshot of another version. Throws for a malformed row. */
+/**
+ * Decodes a snapshot. Returns undefined if it has another version than the expected one. Throws for a malformed row.
+ */
 export function decodeSnapshot<State>(
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
   version: number,
@@ -47,5 +50,5 @@ export function fitsInCommit(snapshot: Operation, others: readonly Operation[]):
   return sizeBytes <= limits.commitBytesMax - RESERVED_BYTES
 }
 
-/** Space that is reserved for the row of an idempotency key. */
+/** Bytes of a commit's size limit that are kept free for the row that records an idempotency key. */
 const RESERVED_BYTES = 4_096

@@ -7,7 +7,10 @@
  */
 export type ClassKind = 'public' | 'immutable' | 'mutable'
 
-/** `#field`, or what compilers and older code use in its place: a WeakMap keyed by `this`. */
+/**
+ * Matches class source that uses private state: `#field`, or what compilers and older code use in its place, a WeakMap
+ * keyed by `this`.
+ */
 const HIDDEN_STATE = /\.#[\p{ID_Start}$_]|(?:\.[gs]et|rivate\w*)\(this[,)]/u
 const MEMBER = String.raw`(?:\.#?[\w$]+|\[[^\]]*\])`
 const FIELD = String.raw`(?:this${MEMBER}|\(this(?:,[^()]*)?\))${MEMBER}*`
@@ -43,7 +46,10 @@ export function factoryOf(instance: object): (() => object) | undefined {
   return fingerprint(create()) === fingerprint(instance) ? create : undefined
 }
 
-/** Detects instances such as `Status.OPEN`, which applications compare by identity. */
+/**
+ * Whether an instance is a static member of its class, such as `Status.OPEN`. Applications compare those by identity,
+ * so they must not be copied.
+ */
 export const isEnumMember = (instance: object): boolean =>
   typeof instance.constructor === 'function' && ownValues(instance.constructor).includes(instance)
 
@@ -79,7 +85,7 @@ export function fingerprint(instance: object): string {
 const ownValues = (object: object): unknown[] =>
   Object.keys(object).map((name) => Object.getOwnPropertyDescriptor(object, name)!.value)
 
-/** The prototype chain, without the `Object.prototype` of its realm. */
+/** Returns the prototype chain of an instance, without the `Object.prototype` at its end. */
 function prototypesOf(instance: object): object[] {
   const all: object[] = []
   for (let at = Object.getPrototypeOf(instance); at !== null; at = Object.getPrototypeOf(at)) all.push(at)

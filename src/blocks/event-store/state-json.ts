@@ -9,7 +9,7 @@ type Tagged =
   | { readonly $: 'undefined' }
   | { readonly $: 'number' | 'bigint'; readonly v: string }
   | { readonly $: 'date'; readonly v: number | null }
-  /** Objects are numbered in the order in which they are first visited. */
+  /** A repeated reference to an object. `v` is the object's number, in the order in which objects are first visited. */
   | { readonly $: 'reference'; readonly v: number }
   | { readonly $: 'bytes'; readonly v: readonly number[] }
   | { readonly $: 'set'; readonly v: readonly unknown[] }
@@ -84,7 +84,7 @@ export function stateFromJson(stored: unknown): unknown {
   }
   const withFields = (object: object, entries: readonly (readonly [unknown, unknown])[]): object => {
     for (const [name, json] of entries) {
-      // An assignment to `__proto__` would set the prototype.
+      // Define the property instead of assigning it, because an assignment to `__proto__` would set the prototype.
       const property = { value: decode(json), enumerable: true, writable: true, configurable: true }
       Object.defineProperty(object, name as string, property)
     }

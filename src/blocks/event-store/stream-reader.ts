@@ -8,11 +8,13 @@ import { type IsolatedState, StateIsolator } from './isolated-state.ts'
 import { decodeSnapshot, type Snapshot } from './snapshot.ts'
 import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
 
-/** A stream at one version of its head row. */
+/**
+ * The state of a stream, computed from its events, as of one version of its head row (the row that holds its length).
+ */
 export interface Folded<State> {
   readonly isolated: IsolatedState<State>
   readonly length: number
-  /** The version of the head row. */
+  /** The version of the stream's head row, which changes with every append. */
   readonly version: Version
   /** The length of the stream when a snapshot was last due. */
   readonly snapshotAt: number
@@ -28,7 +30,9 @@ interface Fold<State, Event> {
 
 const CACHED_STREAMS_MAX = 1_000
 
-/** Folds streams from their snapshots and events, and caches the results. Returned states belong to the caller. */
+/**
+ * Computes the state of streams from their snapshots and events, and caches it. The caller may mutate a returned state.
+ */
 export class StreamReader<State, Event> {
   readonly #context: BlockContext
   readonly #fold: Omit<Fold<State, Event>, 'initial'>
@@ -41,7 +45,7 @@ export class StreamReader<State, Event> {
     this.#isolator = new StateIsolator(context, fold.name, initial)
   }
 
-  /** The stream as this process last saw it. A commit detects whether that is stale. */
+  /** Returns the cached state of a stream. It may be stale; the commit that appends events detects that. */
   cached({ stream }: StreamRows): Folded<State> | undefined {
     return this.#cache.get(stream)
   }
@@ -73,10 +77,10 @@ export class StreamReader<State, Event> {
     }
     const { length, snapshotAt } = readHead(rows.head, head!.value)
     const found = cached === undefined ? this.#snapshot(rows, stored?.value) : resumed(cached)
-    // The snapshot can be ahead of the head if it was written between the two reads.
+    // Ignore a snapshot that includes more events than the head row counts: it was written between the two reads.
     const from = found !== undefined && found.length <= length ? found : undefined
     const isolated = this.isolate(await this.#replay(rows, { from, length }, call))
-    // A snapshot that cannot be used is replaced by the next decision.
+    // If there is no usable snapshot, reset `snapshotAt` to 0, so that a later append finds a new snapshot due.
     const isUnusable = cached === undefined ? found === undefined : cached.snapshotAt === 0
     return this.remember(rows, { isolated, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
   }

@@ -41,17 +41,20 @@ export class StreamRows {
     return utf8(`${this.#prefix}snapshot`)
   }
 
-  /** Returns the key of the row that holds the events of one decision. `last` is the number of its last event. */
+  /**
+   * Returns the key of the row that holds the events appended by one `decide` call. `last` is the number of its last
+   * event.
+   */
   batch(last: number): Uint8Array {
     return utf8(`${this.#prefix}events\0${String(last).padStart(DIGITS, '0')}`)
   }
 
-  /** The range of the batches that contain the events after the first `count`. */
+  /** Returns the key range of the rows that contain the stream's events after the first `count`. */
   batchesAfter(count: number): KeyRange {
     return { from: this.batch(count + 1), to: prefixRange(utf8(`${this.#prefix}events\0`)).to }
   }
 
-  /** The key of the row that records a decision's idempotency key. */
+  /** Returns the key of the row that records the idempotency key of a `decide` call. */
   idempotencyRow(idempotencyKey: string): Uint8Array {
     return utf8(`${this.#prefix}once\0${idempotencyKey}`)
   }

@@ -24,11 +24,14 @@ import { errorText } from '../core/error-text.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 
-/** Fits into one commit on every engine, together with a change mark. */
+/**
+ * Keys deleted per commit. This many fit into one commit on every engine, with room for one more row that marks the
+ * indexes as out of date.
+ */
 const BATCH_KEYS = 100
 const PAGE_KEYS = 1_000
 const POLL_MS = 50
-/** How long a member may be silent before the caller stops waiting, unless `timeoutMs` is longer. */
+/** How long the removal of a keyspace waits for a node that does not respond, unless `timeoutMs` is longer. */
 const SILENT_MS_MAX = 5_000
 const WAIT_MS_MAX = 30 * 60_000
 const START_ATTEMPTS_MAX = 100
@@ -98,7 +101,7 @@ export async function keyspaceExists(
   return false
 }
 
-/** The keyspaces whose data the nodes are removing, by name. */
+/** Returns the keyspaces whose data the nodes are still removing after a clear or a delete, by name. */
 export async function pendingRemovals(
   store: KeyValueStore,
   options: ReadOptions,
@@ -116,7 +119,7 @@ async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptio
   return false
 }
 
-/** Throws `invalid` for a keyspace that is replicated to another cluster, where the deletions would follow. */
+/** Throws `invalid` if the keyspace is linked to another cluster, because its deletions would be replicated there. */
 export async function refuseIfLinked(
   store: KeyValueStore,
   name: string,
@@ -125,7 +128,7 @@ export async function refuseIfLinked(
 ): Promise<void> {
   checkKeyspace(name)
   const isLinked = await hasKeys(store, utf8(`${LINKS}${name}\0`), call).catch(async (error: unknown) => {
-    // A writer lacks permission to read the link's configuration, but the node reports whether a link exists.
+    // A user with only write access may not read the link's configuration, so ask the node whether a link exists.
     if (!hasCode(error, 'forbidden') || store.removeKeyspace === undefined) throw error
     return (await store.removeKeyspace({ keyspace: name, action: 'check' }, call)).isLinked
   })
@@ -163,15 +166,17 @@ async function deleteRows(
   call: CallOptions,
 ): Promise<void> {
   for await (const keys of batchesOf(store, keyspacePrefix(name), call)) {
-    // One commit over several partitions would need two rounds, and would lock its keys.
+    // In a partitioned keyspace (`consensus`), delete keys one by one: a commit over several partitions would need two
+    // rounds, and would lock its keys.
     if (settings?.copy === 'consensus') await Promise.all(keys.map((key) => store.delete(key, call)))
     else await store.commit({ operations: deletions(keys) }, call)
   }
 }
 
 /**
- * Deletes the index rows of an empty keyspace. Returns false if keys were written meanwhile, because their entries must
- * stay. The entries of the deleted rows are then removed through their change marks, when an index is next used.
+ * Deletes the index rows of an empty keyspace. Returns false if keys were written meanwhile, because their index
+ * entries must stay. The entries of the deleted rows are then removed when an index is next used, by way of their
+ * change marks (rows that flag a key's index entries as out of date).
  *
  * The change mark that covers all rows stays set until the last commit, so the indexes remain correct if this is
  * interrupted.
@@ -198,8 +203,8 @@ async function sweepIndexRows(
 }
 
 /**
- * Deletes what a removed link has left behind: the write time of each key, and the replication positions. A later link
- * would otherwise replicate those keys as deletions.
+ * Deletes the metadata left by a removed cross-cluster link: the write time of each key, and the replication positions.
+ * A later link would otherwise replicate those keys as deletions.
  */
 async function deleteLinkMetadata(store: KeyValueStore, name: string, call: CallOptions): Promise<void> {
   try {
@@ -207,12 +212,12 @@ async function deleteLinkMetadata(store: KeyValueStore, name: string, call: Call
       for await (const keys of batchesOf(store, utf8(`${space}\0${name}\0`), call))
         await store.commit({ operations: deletions(keys) }, call)
   } catch (error) {
-    // Most keyspaces were never linked, so their writers are not required to have a role for these rows.
+    // Ignore `forbidden`: most keyspaces were never linked, so their writers need no permission for link metadata.
     if (!hasCode(error, 'forbidden')) throw error
   }
 }
 
-/** Has the nodes remove the data, and waits until all have done so. */
+/** Asks the nodes to remove the keyspace's data, and waits until all have done so. */
 async function removeOnNodes(
   context: BlockContext,
   name: string,
@@ -230,7 +235,8 @@ async function removeOnNodes(
     const { isStarted, unreachable } = await store
       .removeKeyspace({ keyspace: name, action, version }, call)
       .catch(explainSilence(name, action))
-    // An earlier attempt whose response was lost, or another caller, may have started it.
+    // The removal may be running even if this request did not start it: an earlier attempt whose response was lost, or
+    // another caller, may have done so.
     const finished = await finishPending(context, name, call, isStarted ? action : undefined)
     if (isStarted || finished === action || (await store.get(settingsKey(name), call)).version !== version)
       return
@@ -241,7 +247,7 @@ async function removeOnNodes(
         { retryable: true },
       )
     }
-    // The node has not applied the keyspace's creation yet.
+    // The node does not know the keyspace yet, because it has not applied its creation. Wait and ask again.
     await sleep(runtime, POLL_MS, call.signal)
   }
   throw new DureError(

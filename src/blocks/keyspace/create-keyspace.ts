@@ -105,7 +105,10 @@ export interface SplitOptions {
 }
 
 const splitNames: Names<SplitOptions> = { split: true, partitions: true, at: true, lists: true, until: true }
-/** Ignoring one of these would create a keyspace with other guarantees than the caller expects. */
+/**
+ * The options that apply only to a partitioned keyspace, each with the advice to give if it is used without `split`.
+ * Ignoring one would create a keyspace with other guarantees than the caller expects.
+ */
 const splitOnly = {
   partitions: 'also set split to ring',
   at: 'also set split to range',
@@ -176,7 +179,9 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
 
 /** How long the contacted node may take to learn of a new keyspace. */
 const PROPAGATION_MS_MAX = 2_000
-/** The same limit for a keyspace whose replicas must first choose a primary. A longer `timeoutMs` extends it. */
+/**
+ * How long the replicas of a new primary-backup keyspace may take to choose a primary. A longer `timeoutMs` extends it.
+ */
 const PRIMARY_ELECTION_MS_MAX = 5_000
 const POLL_MS = 20
 
@@ -207,7 +212,8 @@ export async function createKeyspace(
     await writeSettings(store, name, value, options)
   const explain = (cause: unknown): never => {
     if (!(cause instanceof DureError)) throw cause
-    // Drop "Nothing was changed": that is true of the failed request, but this call has already stored the settings.
+    // Remove "Nothing was changed" from the message: it is true of the failed request, but this call has already stored
+    // the keyspace's settings.
     const reason = cause.message.replace('. Nothing was changed', '')
     const { code, retryable, retryAfterMs } = cause
     throw new DureError(
@@ -234,7 +240,9 @@ export async function createKeyspace(
   return weakened
 }
 
-/** Describes an under-replicated keyspace. Undefined if it has all the replicas that its settings require. */
+/**
+ * Describes how a keyspace is under-replicated. Returns undefined if it has all the replicas that its settings require.
+ */
 export async function underReplicationOf(
   store: KeyValueStore,
   name: string,
@@ -305,7 +313,7 @@ async function writeSettings(
   throw new DureError('invalid', `the keyspace ${name} has keys already: choose another name`)
 }
 
-/** Deletes the settings, unless the cluster has set up the keyspace after all. */
+/** Deletes the settings of a keyspace, unless the cluster has already assigned its partitions or replicas. */
 async function deleteSettings(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
   await store.commit(
     {
@@ -337,13 +345,19 @@ async function hasPartitions(store: KeyValueStore, name: string, options: CallOp
   return true
 }
 
-/** The cluster's leader assigns the replicas, which then choose a primary among themselves. */
+/**
+ * Returns whether a primary-backup keyspace has a primary yet. The cluster's leader assigns the replicas, which then
+ * choose a primary among themselves.
+ */
 async function hasPrimary(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
   const found = await store.get(placementKey(name), options)
   return found.exists && decodePlacement(found.value).primary !== 0
 }
 
-/** A store that serves the keyspace without a leader rejects strong reads of it. */
+/**
+ * Returns whether the store already serves the keyspace as leaderless. It tests this with a strong read, which a
+ * leaderless keyspace rejects.
+ */
 async function isLeaderless(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
   try {
     await store.get(encodeKey(name, '-'), { ...options, consistency: 'strong' })
@@ -354,7 +368,7 @@ async function isLeaderless(store: KeyValueStore, name: string, options: CallOpt
   }
 }
 
-/** The keyspaces that were created with settings, by name. */
+/** Returns the settings of all keyspaces that were created with `createKeyspace`, by name. */
 export async function createdKeyspaces(
   store: KeyValueStore,
   options: ReadOptions = {},
@@ -368,7 +382,7 @@ export async function createdKeyspaces(
   return found
 }
 
-/** Undefined for a keyspace that was not created with settings. */
+/** Reads the settings of a keyspace. Undefined if it was not created with `createKeyspace`. */
 export async function settingsOf(
   store: KeyValueStore,
   name: string,

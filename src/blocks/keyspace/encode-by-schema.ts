@@ -9,8 +9,8 @@ import type { SchemaResult, StandardSchema } from './standard-schema.ts'
 const asynchronousSchemas = new WeakSet<object>()
 
 /**
- * Validates and encodes a value. The value is captured before this returns, so the caller may mutate it afterwards. An
- * asynchronous schema validates a copy.
+ * Validates and encodes a value. The caller may mutate the value as soon as this returns, because an asynchronous
+ * schema validates a copy.
  */
 export function encodeBySchema<Value>(
   schema: StandardSchema<Value>,
@@ -19,7 +19,8 @@ export function encodeBySchema<Value>(
   if (!asynchronousSchemas.has(schema)) {
     const result = schema['~standard'].validate(value)
     if (!(result instanceof Promise)) return encodeResult(schema, value, result)
-    // This first validation may see later mutations. It is repeated on a copy, which reports any error.
+    // The schema is asynchronous, so this validation could see later mutations of the value. Its result is discarded,
+    // and the validation is repeated on a copy, which reports any error.
     result.catch(() => undefined)
     asynchronousSchemas.add(schema)
   }
@@ -47,8 +48,9 @@ function encodeResult<Value>(
 }
 
 /**
- * Readers apply the schema again. Storing its output fixes generated defaults, but would apply a transform such as `x *
- * 100` twice. For such a schema the input is stored, so that readers get the output.
+ * Chooses which form of a value to store, so that readers, which apply the schema again, get the schema's output.
+ * Storing the output keeps generated defaults stable, but would apply a transform such as `x * 100` twice. For such a
+ * schema the input is stored instead.
  */
 async function chooseStored<Value>(
   schema: StandardSchema<Value>,
@@ -69,12 +71,13 @@ async function chooseStored<Value>(
       const read = await readBySchema(schema, JSON.parse(json))
       if (isDeepStrictEqual(JSON.parse(toJson(read)), expected)) return utf8(json)
     } catch (error) {
-      // Another candidate may be readable. The fallback below stores the schema's output (the first candidate), so only
-      // the error of that one matters.
+      // Try the next form of the value. If none matches, the schema's output (the first candidate) is stored, so only
+      // the error of that one is kept.
       if (candidate === candidates[0]) unreadable = error
     }
   }
-  // No candidate reads back as the output if, for example, the schema depends on the time.
+  // No form of the value reads back as the schema's output, for example because the schema depends on the time. Store
+  // the output, provided that it is readable.
   if (unreadable === undefined) return utf8(output)
   const message =
     'cannot store a value that its schema could not read back: make the schema accept its own output'

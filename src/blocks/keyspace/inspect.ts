@@ -15,15 +15,22 @@ export interface ListedIndex extends StoredIndex {
   readonly keyspace: string
   /** The number of rows scanned so far. Set only while the index is being built. */
   readonly scannedRows?: number
-  /** Rows that were written without this index and are not repaired yet, if any. At most `UNINDEXED_ROWS_MAX`. */
+  /**
+   * The number of rows that were written without updating this index and are not reindexed yet, counted up to
+   * `UNINDEXED_ROWS_MAX`. Absent if there are none.
+   */
   readonly unindexedRows?: number
   /** The keys that share each value of a unique index, if a build or a repair has found any. */
   readonly duplicates?: readonly (readonly string[])[]
 }
 
-/** Lists the keyspaces that have keys, in order. It misses those with settings, which store their keys separately. */
+/**
+ * Lists the keyspaces that have keys, in order. It misses those created with `createKeyspace`, whose keys are stored
+ * separately.
+ */
 export async function* keyspacesWithKeys(store: KeyValueStore, options: ReadOptions): AsyncGenerator<string> {
-  // The keys of blocks start with a character that no keyspace name has.
+  // Skip the internal rows of queues, locks and other blocks: unlike keyspace names, their keys do not start with a
+  // letter.
   for await (const name of listNames(store, '', options)) if (/^[a-z]/.test(name)) yield name
 }
 
@@ -35,7 +42,9 @@ export const storedIndexes = async (
 ): Promise<readonly StoredIndex[]> =>
   decodeIndexes(await store.get(new IndexLayout(keyspace).definitions, options))
 
-/** Lists the stored indexes of one keyspace, or of all. It needs no declarations, and writes nothing. */
+/**
+ * Lists the stored indexes of one keyspace, or of all. The caller need not declare the indexes, and nothing is written.
+ */
 export async function listIndexes(
   context: BlockContext,
   only: string | undefined,
@@ -69,7 +78,10 @@ export async function listIndexes(
   return listed
 }
 
-/** A row may have both a change mark and a pending entry. */
+/**
+ * Counts the rows that are not indexed yet. A row may be flagged by both a change mark and a pending entry, and is
+ * counted once.
+ */
 async function countUnindexed(layout: IndexLayout, index: string, call: IndexCall): Promise<number> {
   const keys = new Set<string>()
   for (const prefix of [layout.mark(''), layout.entry(slotOf(index, PENDING))]) {

@@ -14,7 +14,10 @@ export interface KeyspaceGuarantees {
 
 export const readLevels: readonly ReadLevel[] = ['strong', 'causal', 'read-your-writes', 'eventual']
 
-/** `settings` is undefined for a default keyspace, which was not created with `createKeyspace`. */
+/**
+ * Returns the guarantees of a keyspace on this engine. `settings` is undefined if the keyspace was not created with
+ * `createKeyspace`.
+ */
 export function keyspaceGuarantees(
   engine: Guarantees,
   settings: AnyKeyspaceSettings | undefined,

@@ -87,7 +87,8 @@ export function codecOf<Value>({
       'the keyspace has a codec and a schema: use one of them; `jsonCodec(schema)` is both',
     )
   }
-  // The schemas of some libraries also have `encode` and `decode` methods, but those do not produce bytes.
+  // Do not mistake a schema for a codec: the schemas of some libraries also have `encode` and `decode` methods, but
+  // those do not produce bytes.
   const isCodec =
     typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
   if (isCodec) return withOwnBytes(codec)

@@ -32,7 +32,7 @@ export type KeyspaceChange<Value> =
       readonly cursor: Cursor
     }
 
-/** Returns undefined for a change that is skipped. */
+/** Decodes one change from the store's watch. Returns undefined for a change that is skipped. */
 type DecodeChange<Value> = (
   change: Change,
 ) => KeyspaceChange<Value> | undefined | Promise<KeyspaceChange<Value> | undefined>
@@ -47,9 +47,9 @@ type DecodeChange<Value> = (
  * }
  * ```
  *
- * It has the guarantees and errors of the port's `Watch`, and ends in the same cases. Without `onUnreadable`, a value
- * that cannot be decoded ends it with `corrupt`. The `cursor` of the watch and of the error then points after that
- * change.
+ * It has the guarantees and errors of `KeyValueStore.watch`, and ends in the same cases. Without `onUnreadable`, a
+ * value that cannot be decoded ends it with `corrupt`. The `cursor` of the watch and of the error then points after
+ * that change.
  */
 export class KeyspaceWatch<Value> implements AsyncIterable<KeyspaceChange<Value>>, AsyncDisposable {
   readonly #watch: Watch
@@ -68,8 +68,8 @@ export class KeyspaceWatch<Value> implements AsyncIterable<KeyspaceChange<Value>
   }
 
   /**
-   * Every change to the range up to this cursor has been delivered. Before `ready`, it is the `from` option, so a watch
-   * that never started can be retried without a gap.
+   * The cursor up to which every change to the watched range has been delivered. Before `ready` resolves, it is the
+   * `from` option, so a watch that never started can be retried without a gap.
    */
   get cursor(): Cursor | undefined {
     return this.#watch.cursor ?? this.#from

@@ -67,7 +67,10 @@ export type Entry<Value> =
        * resolves the conflict.
        */
       readonly siblings?: readonly Value[]
-      /** In a keyspace with siblings, identifies those that were read. Pass the entry to the next put as `replaces`. */
+      /**
+       * In a keyspace that keeps siblings (concurrently written values), identifies the values that this read returned.
+       * Pass the entry to the next put as `replaces`.
+       */
       readonly context?: string
     }
   | {
@@ -83,7 +86,7 @@ export interface KeyspaceHandle<Value> {
   /** Undefined if the keyspace declares no indexes. */
   readonly indexes: IndexSet | undefined
   key(key: string): Uint8Array
-  /** The inverse of `key`. */
+  /** Converts a key of the store back to the keyspace's string key; the inverse of `key`. */
   nameOf(stored: Uint8Array): string
   range(part: { readonly prefix?: string; readonly from?: string; readonly to?: string }): KeyRange
   encode(value: Value): Uint8Array | Promise<Uint8Array>
@@ -100,7 +103,7 @@ export interface KeyspaceHandle<Value> {
  * await accounts.put('alice', { ...alice.value, balance: 90 }, { ifVersion: alice.version })
  * ```
  *
- * Guarantees and errors are those of the key-value port. A stored value that the codec cannot read is `corrupt`.
+ * Guarantees and errors are those of `KeyValueStore`. A stored value that the codec cannot read is `corrupt`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
 export class Keyspace<Value, Indexes = any> {
@@ -114,10 +117,10 @@ export class Keyspace<Value, Indexes = any> {
   readonly #consistency: ReadLevel | undefined
   readonly #context: BlockContext | undefined
   readonly #indexes: IndexSet | undefined
-  /** The store itself, unless the keyspace has indexes. */
+  /** The target of writes: the store itself, or a wrapper that also updates the indexes if the keyspace has any. */
   readonly #writes: Pick<KeyValueStore, 'put' | 'delete' | 'commit'>
 
-  /** Indexes need `context`, for its clock and its logger. */
+  /** `context` is required only for a keyspace with indexes, which use its clock and its logger. */
   constructor(
     store: KeyValueStore,
     name: string,
@@ -320,7 +323,8 @@ export class Keyspace<Value, Indexes = any> {
     if (range !== undefined) checkWatchRange(range)
     checkOnUnreadable(onUnreadable)
     const watch = this.#store.watch(this.#range(prefix, range?.from, range?.to), rest)
-    // A watch may outlive its trace, so the span covers only its start. The iteration throws the same error.
+    // The span covers only the start of the watch, because a watch may outlive its trace. An error is ignored here,
+    // because iterating over the watch throws it too.
     this.#inSpan('watch', () => watch.ready).catch(() => undefined)
     return new KeyspaceWatch(watch, (change) => this.#decodeChange(change, onUnreadable), rest.from)
   }
@@ -354,11 +358,11 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /**
-   * Copies the options of a write. A `tx` is joined or rejected, because a write that ignored it would survive a
-   * rollback.
+   * Copies the options of a write. If they have a `tx`, the write joins that transaction or is rejected, because a
+   * write that ignored it would survive a rollback.
    */
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
-    // The store rejects options that are not an object.
+    // Pass on options that are not an object unchanged, so that the store rejects them.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
     const { tx } = options as KeyspaceJoinOptions
     if (typeof tx !== 'object' || tx === null) return { ...options }
@@ -450,7 +454,9 @@ export class Keyspace<Value, Indexes = any> {
     }
   }
 
-  /** Returns a promise if the schema is asynchronous. */
+  /**
+   * Decodes a stored value, and applies the schema if there is one. Returns a promise if the schema is asynchronous.
+   */
   #decode(bytes: Uint8Array): Value | Promise<Value> {
     const stored = this.#codec.decode(bytes)
     return this.#schema === undefined ? stored : readBySchema(this.#schema, stored)

@@ -24,7 +24,10 @@ export function checkOnUnreadable(onUnreadable: OnUnreadable | undefined): void 
   )
 }
 
-/** `list` and `watch` pass a `cursor`, from which the caller can resume. */
+/**
+ * Creates the `corrupt` error for a value that cannot be decoded. `list` and `watch` pass a `cursor`, from which the
+ * caller can resume.
+ */
 export function unreadableError(keyspace: string, key: string, cause: unknown, cursor?: Cursor): DureError {
   const advice = cursor === undefined ? '' : '. To skip such entries, pass `onUnreadable`'
   return new DureError(

@@ -11,7 +11,8 @@ export interface ValueCodec<Value> {
   encode(value: Value): Uint8Array | Promise<Uint8Array>
   decode(bytes: Uint8Array): Value
   /**
-   * The keyspace applies this to the result of `decode`. It is separate from `decode` so that it can be asynchronous.
+   * A schema that the keyspace applies to the result of `decode`. It is separate from `decode` so that it can be
+   * asynchronous.
    */
   readonly schema?: StandardSchema<Value>
 }
@@ -37,7 +38,7 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
         return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value)
       } catch (error) {
         // A recursive schema, or the copy that is made for an asynchronous schema, traverses the value before its depth
-        // is checked, and may overflow the stack.
+        // is checked, and may overflow the stack. Report that as a value that is nested too deeply.
         throw error instanceof RangeError && error.message.includes('call stack')
           ? nestedTooDeeply(error)
           : error
@@ -49,8 +50,8 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
 }
 
 /**
- * Copies bytes in both directions, because a codec may return the caller's buffer, reuse its own, or hand stored bytes
- * to the caller.
+ * Wraps a codec so that bytes are copied on both encode and decode, because a codec may return the caller's buffer,
+ * reuse its own, or hand stored bytes to the caller.
  */
 export function withOwnBytes<Value>(codec: ValueCodec<Value>): ValueCodec<Value> {
   const own = <Bytes>(bytes: Bytes): Bytes =>

@@ -7,7 +7,10 @@ import { type Rate, ttlOf, type Usage } from './sliding-window.ts'
 export const LIMITERS = '+limiter'
 export const KEY_CHARACTERS_MAX = 256
 
-/** The row of one key. Its rate is that of the latest writer, and is only shown to operators. */
+/**
+ * The stored usage of one rate-limited key. The rate in it is that of the latest writer, and is only shown to
+ * operators.
+ */
 export interface UsageRow extends Rate {
   readonly usage: Usage
 }
@@ -22,7 +25,7 @@ export function checkLimiterKey(key: string): void {
   )
 }
 
-/** Throws `corrupt` for a malformed row. */
+/** Parses the stored usage of a rate-limited key. Throws `corrupt` for a malformed row. */
 export const decodeUsageRow = (key: Uint8Array, value: Uint8Array): UsageRow =>
   parseRow<UsageRow>(
     key,

@@ -1,8 +1,11 @@
 import { limits } from '../../ports/key-value/limits.ts'
 
-/** Bounds the size of a row. With a higher `count`, calls that are close in time share an entry. */
+/**
+ * Bounds the number of entries in a key's usage history, and so the size of its row. If the limiter's `count` is
+ * higher, calls that are close in time share an entry.
+ */
 const ENTRIES_MAX = 64
-/** A row outlives its last entry by this much, for processes whose clock is behind. */
+/** How long a key's usage row is kept after its last entry has left the window, for processes whose clock is behind. */
 const EXPIRY_MARGIN_MS = 1_000
 
 /** At most `count` units in any period of `perMs` milliseconds. */
@@ -28,7 +31,10 @@ export const unitsOf = (usage: Usage): number => usage.reduce((sum, [, units]) =
 export const withinWindow = (usage: Usage, { perMs }: Rate, nowMs: number): Usage =>
   usage.filter(([atMs]) => atMs + perMs > nowMs)
 
-/** Decides one call. `usage` in the result is the argument itself if nothing was taken. */
+/**
+ * Decides whether one call is within the rate limit, and returns the key's new usage. If nothing was taken, that is the
+ * same object as the argument `usage`.
+ */
 export function decide(
   usage: Usage,
   rate: Rate,
@@ -44,7 +50,8 @@ export function decide(
     return { usage: withEntry(recent, rate, cost, nowMs), allowance }
   }
   let missing = cost - left
-  // `cost` is at most `count`, so the entries hold at least `missing` units, and this always finds one.
+  // Find the entry whose expiry frees enough units. There always is one: `cost` is at most `count`, so the entries hold
+  // at least `missing` units.
   const [atMs] = recent.find(([, units]) => (missing -= units) <= 0)!
   const retryAfterMs = Math.ceil(atMs + rate.perMs - nowMs)
   return { usage, allowance: { isAllowed: false, remaining, retryAfterMs } }

@@ -26,7 +26,7 @@ interface Take {
  */
 export class TakeBatcher {
   readonly #context: BlockContext
-  /** The unanswered calls of each key that is being served. */
+  /** For each key that is being processed, the `take` calls that still wait for their result. */
   readonly #waiting = new Map<string, Set<Take>>()
 
   constructor(context: BlockContext) {
@@ -73,7 +73,7 @@ export class TakeBatcher {
     })
   }
 
-  /** Serves the waiting takes of one key. Never rejects. */
+  /** Decides the waiting `take` calls of one key, batch by batch, until none is left. Never rejects. */
   async #serve(key: Uint8Array, waiting: Set<Take>): Promise<void> {
     const { runtime } = this.#context
     await collectCurrentTick()
@@ -82,7 +82,8 @@ export class TakeBatcher {
       try {
         conflicts = (await this.#attempt(key, batch, waiting)) ? 0 : conflicts + 1
       } catch (error) {
-        // A call that the failed request did not include is decided by the next one.
+        // Reject only the calls whose units were in the failed commit, or the whole batch if none was sent. The others
+        // are decided in the next round.
         const sent = batch.filter(({ isSent }) => isSent)
         for (const take of sent.length > 0 ? sent : batch) take.reject(error)
       }
@@ -92,7 +93,10 @@ export class TakeBatcher {
     this.#waiting.delete(text(key))
   }
 
-  /** Returns false if another process has changed the row first. */
+  /**
+   * Decides a batch of calls, and stores the key's new usage. Returns false if another process has changed the row
+   * first.
+   */
   async #attempt(key: Uint8Array, batch: readonly Take[], waiting: ReadonlySet<Take>): Promise<boolean> {
     const { store, runtime } = this.#context
     const deadlineMs = batch.reduce((latest, take) => Math.max(latest, take.deadlineMs), 0)

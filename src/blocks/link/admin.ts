@@ -5,7 +5,7 @@ import { type Link, type LinkState, linkKey, linkPositionKey, linkStateKey, pars
 
 type LinkId = Pick<Link, 'keyspace' | 'other'>
 
-/** One cluster's row of a link, with its version. */
+/** The configuration of a cross-cluster link as stored in one cluster, with the version of its row. */
 export interface StoredLink {
   readonly link: Link | undefined
   readonly version: Version
@@ -18,8 +18,8 @@ export async function getLink(store: KeyValueStore, id: LinkId, options: CallOpt
 }
 
 /**
- * Replaces `previous`, and returns false if it has changed since it was read. A new generation discards the
- * replication position.
+ * Stores a link's configuration in place of `previous`. Returns false if that has changed since it was read. If the
+ * link's generation changes, the stored replication position is deleted.
  */
 export async function putLink(
   store: KeyValueStore,

@@ -13,7 +13,10 @@ interface FollowOptions extends KeyHandlerOptions {
   readonly positionKey: Uint8Array
 }
 
-/** A checkpoint is taken after this many changes. Changes after the last stored one are handled again after a crash. */
+/**
+ * Number of changes between two checkpoints of the change feed position. Changes after the last stored checkpoint are
+ * handled again after a crash.
+ */
 const CHECKPOINT_CHANGES = 256
 const STORE_INTERVAL_MS = 250
 const UNSTORED_POSITIONS_MAX = 16
@@ -75,7 +78,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
       throw error
     }
   })
-  // The loop also ends when the store is closed.
+  // Stop the background work explicitly, because the loop also ends without an abort when the store is closed.
   stop.abort()
   await Promise.all([keys.close(), storing])
 }

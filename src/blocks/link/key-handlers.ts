@@ -11,15 +11,20 @@ export interface KeyHandlerOptions {
   /** The verb phrase that follows "cannot" in error messages. */
   readonly action: string
   readonly signal: AbortSignal
-  /** May be called more than once for a change, and concurrently for several keys. */
+  /** Processes a changed key. It may be called more than once for a change, and concurrently for several keys. */
   readonly handle: (key: Uint8Array) => Promise<unknown>
   /** Receives the start time and the last error of the oldest pending key, or undefined if no key is pending. */
   readonly onPending?: (sinceMs?: number, problem?: string) => void
 }
 
-/** The remote cluster may have a high round-trip time, so this many keys are in flight at once. */
+/**
+ * Maximum number of keys handled concurrently. It is high because the remote cluster may have a long round-trip time.
+ */
 const IN_FLIGHT_MAX = 64
-/** Bounds memory during an outage: further keys wait in the store. */
+/**
+ * Maximum number of failed keys kept for a retry. It bounds memory during an outage: further changes stay unread in the
+ * store.
+ */
 const FAILED_KEYS_MAX = 10_000
 const BAD_KEY_RETRY_MS = 2_000
 const FULL_POLL_MS = 250
@@ -32,7 +37,7 @@ interface Pending {
   problem?: string
 }
 
-/** Whether the key itself causes the error: it is too long, or its tag is malformed. */
+/** Whether the key itself causes the error: it is too long, or its conflict-resolution metadata (tag) is malformed. */
 const isBadKey = (error: unknown): boolean => hasCode(error, 'invalid') || hasCode(error, 'corrupt')
 
 /** Handles keys concurrently. A key that fails is retried in the background, so that it blocks no other key. */
@@ -46,7 +51,10 @@ export class KeyHandlers {
   /** The failed keys, in retry order. While there are any, the timer is set or a retry is in flight. */
   readonly #waiting = new Map<string, Pending>()
   #timer: { cancel(): void } | undefined
-  /** All keys fail together in an outage, so only one failure per round of retries is counted. */
+  /**
+   * Whether the current round of retries has already counted a failure. All keys fail together in an outage, so only
+   * one failure per round counts toward the backoff.
+   */
   #isRoundCounted = false
   #sequence = 0
 
@@ -60,7 +68,10 @@ export class KeyHandlers {
     })
   }
 
-  /** Resolves when the first attempt has started. */
+  /**
+   * Starts to handle a changed key, after waiting for capacity. Resolves when the first attempt has started, not when
+   * it ends.
+   */
   async start(key: Uint8Array): Promise<void> {
     const { context, signal } = this.#options
     while (this.#waiting.size >= FAILED_KEYS_MAX && !signal.aborted) {

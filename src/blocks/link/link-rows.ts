@@ -13,13 +13,17 @@ export interface Link {
   readonly addresses: readonly string[]
   /** Which of two concurrent writes wins: the later one (last write wins), or the one in the named cluster. */
   readonly conflicts: 'newest' | `prefer:${string}`
-  /** While the link is paused, nothing is replicated in either direction. Changes are still tagged. */
+  /**
+   * Set while the link is paused, when nothing is replicated in either direction. Local changes still get their
+   * timestamps for conflict resolution.
+   */
   readonly paused?: LinkPause | undefined
   /**
-   * Equal in both clusters. It changes when a cluster is replaced, which fences off the old one and forces a resync.
+   * Identifies this pairing of the two clusters, and is equal in both. It changes when a cluster is replaced, which
+   * fences off the old one and forces a resync.
    */
   readonly generation?: string | undefined
-  /** Set in a restored cluster: rows with smaller versions come from the backup. */
+  /** Set if this cluster was restored from a backup: rows with smaller versions come from that backup. */
   readonly restoredVersion?: number | undefined
   /** The `restoredVersion` of the other cluster. */
   readonly otherRestoredVersion?: number | undefined

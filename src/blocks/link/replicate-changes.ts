@@ -15,7 +15,7 @@ export interface LinkOptions {
   /** The cluster whose changes are replicated. */
   readonly from: LinkSide & { readonly store: KeyValueStore }
   readonly to: LinkSide
-  /** When the generation changes, all keys are compared again. */
+  /** Identifies this pairing of the two clusters. When it changes, replication starts over and compares all keys. */
   readonly generation?: string | undefined
   readonly signal: AbortSignal
   readonly onProgress?: (progress: LinkProgress) => void
@@ -35,7 +35,10 @@ export async function replicateChanges(options: LinkOptions): Promise<void> {
 
 type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'> }
 
-/** The local half of `replicateChanges`. It also runs while a link is paused, so that timestamps stay accurate. */
+/**
+ * Tags each local change with a timestamp for conflict resolution; this is the local half of `replicateChanges`. It
+ * also runs while a link is paused, so that timestamps stay accurate.
+ */
 export function tagChanges(options: TagOptions): Promise<void> {
   const { from, runtime } = options
   const local = new TaggedRows(from, () => runtime.clock.wallMs())

@@ -19,22 +19,28 @@ export interface LinkSide {
 
 /** The conflict-resolution metadata of a key: when its value was written, and in which cluster. */
 export interface Tag {
-  /** The number of writes by the preferred cluster in the history of this value (default 0). */
+  /**
+   * The number of writes in this value's history that were made in the preferred cluster, the one that wins conflicts
+   * (default 0). A higher rank wins regardless of timestamps.
+   */
   readonly rank?: number
   readonly stampMs: number
   readonly from: string
-  /** Marks a tombstone. */
+  /** Set if the key was deleted, which makes this tag a tombstone. */
   readonly isDeleted?: true
   /**
-   * The version of the value that the tag describes. By default, the value was written in the same commit as the tag.
+   * The version of the value that the tag describes. If absent, the value was written in the same commit as the tag.
    */
   readonly of?: number
 }
 
-/** The key prefix of the tag rows. `+tag` is not a valid keyspace name, so it cannot collide with one. */
+/**
+ * The key prefix of the tag rows, which hold each key's conflict-resolution metadata. `+tag` is not a valid keyspace
+ * name, so it cannot collide with one.
+ */
 export const tagPrefix = (keyspace: string): Uint8Array => utf8(`+tag\0${keyspace}\0`)
 
-/** The value and the tag of a key in one cluster. */
+/** The value of a key in one cluster, and its tag (the metadata for conflict resolution). */
 export interface TaggedRow {
   readonly value: Stored
   readonly tag: Tag | undefined
@@ -42,14 +48,20 @@ export interface TaggedRow {
   readonly tagVersion: Stored['version']
 }
 
-/** Orders tags by rank, then by timestamp, then by cluster name. */
+/**
+ * Returns whether `tag` wins a conflict against `other`. Tags are ordered by rank, then by timestamp, then by cluster
+ * name.
+ */
 export function isNewer(tag: Tag, other: Tag | undefined): boolean {
   if (other === undefined) return true
   if (tag.rank !== other.rank) return (tag.rank ?? 0) > (other.rank ?? 0)
   return tag.stampMs === other.stampMs ? tag.from > other.from : tag.stampMs > other.stampMs
 }
 
-/** Reads and writes keys together with their tags. Every write is one commit that compares both rows. */
+/**
+ * Reads and writes keys together with their tags (conflict-resolution metadata). Every write is one commit that
+ * compares both rows.
+ */
 export class TaggedRows {
   readonly #side: LinkSide
   readonly #nowMs: () => number
@@ -95,16 +107,17 @@ export class TaggedRows {
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
     const { isPreferred, restoredVersion = 0 } = this.#side
-    // A write that was backed up before it was tagged has an unknown age. It gets the oldest possible tag, so that it
-    // overwrites nothing newer. A deletion has no version, but the change feed reports only deletions after the
-    // restore.
+    // Detect a write that came from a backup without a tag (its conflict-resolution timestamp). Its age is unknown, so
+    // it gets the oldest possible tag and overwrites nothing newer. A deletion has no version to check, but one that
+    // the change feed reports was made after the restore.
     const isRestored = row.value.exists
       ? row.value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    // After a restore, a new write must also outrank the writes that the original cluster made after the backup. There
-    // are fewer than `restoredVersion` of those, so the rank starts there.
+    // After a restore, a new write in the preferred cluster must also win against the writes that the original cluster
+    // made after the backup. There are fewer than `restoredVersion` of those, so the rank (the count of its writes,
+    // compared before timestamps) starts there.
     const previousRank = row.tag?.rank ?? 0
     const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {

@@ -4,11 +4,14 @@ import { inQueueOrder, type Waiter } from './waiter.ts'
 
 interface WaitEdge {
   readonly waiting: Waiter
-  /** The holder or earlier waiter that must leave first. */
+  /** The holder or earlier waiter that must leave the lock's queue before `waiting` can acquire the lock. */
   readonly blocker: Waiter
 }
 
-/** Returns whether a call is `outer` or is nested in its function. If so, `outer` cannot end before it. */
+/**
+ * Returns whether the lock call `owner` is the call `outer`, or is nested in the function that `outer` runs. If so,
+ * `outer` cannot release its lock before `owner` ends.
+ */
 export const isWithin = (owner: string, outer: string): boolean =>
   owner === outer || owner.startsWith(`${outer}/`)
 
@@ -47,7 +50,10 @@ export const cycleId = (cycle: readonly WaitEdge[]): string =>
     .sort()
     .join()
 
-/** The youngest waiter is chosen as the deadlock victim, because it has waited the least. */
+/**
+ * Whether this waiter joined its queue last of all in the cycle. That waiter is the deadlock victim, because it has
+ * waited the least.
+ */
 export const isYoungest = (cycle: readonly WaitEdge[], waiter: Waiter): boolean =>
   cycle.every(({ waiting }) => waiting.version <= waiter.version)
 

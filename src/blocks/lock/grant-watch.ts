@@ -7,16 +7,25 @@ import type { Timer } from '../../runtime/runtime.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { singleKeyRange } from './waiter.ts'
 
-/** A watch is closed when no wait has used it for this long. */
+/** The watch on a waiter's row is closed when no wait has used it for this long. */
 const IDLE_MS = 1_000
-/** How long a waiter that expects a grant does without a watch on its predecessor. */
+/**
+ * How long a waiter waits for the releasing holder to hand it the lock directly, before it also starts to watch the
+ * waiter ahead of it.
+ */
 const GRANT_OVERDUE_MS = 100
-/** After a grant that was expected did not come, the predecessor is watched without delay for this long. */
+/**
+ * After an expected direct handover of the lock did not happen, waiters stop relying on handovers for this long, and
+ * watch the waiter ahead of them at once.
+ */
 const DISTRUST_MS = 1_000
-/** How long a waiter that was seen in the queue is assumed to be still there. */
+/** How long another waiter that was seen in the lock's queue is assumed to be still waiting there. */
 const WAITER_AHEAD_MS = 5
 
-/** The watches through which waiters learn that the lock was granted to them, by the key of the waiter's row. */
+/**
+ * The watches through which waiters learn that a releasing holder has handed them the lock, by the key of the waiter's
+ * row.
+ */
 export class GrantWatches {
   readonly #context: BlockContext
   readonly #open = new Map<string, GrantWatch>()
@@ -38,7 +47,10 @@ export class GrantWatches {
   }
 }
 
-/** Watches a waiter's own row. Keys are reused, so one watch serves consecutive waits for the same lock. */
+/**
+ * Watches a waiter's own row, which the releasing holder rewrites to hand over the lock. Row keys are reused, so one
+ * watch serves consecutive waits for the same lock.
+ */
 export class GrantWatch {
   readonly #context: BlockContext
   readonly #watch: Watch
@@ -59,30 +71,41 @@ export class GrantWatch {
     void this.#follow()
   }
 
-  /** A position that the store has already reached. */
+  /** The watch's position in the change feed. The store has already reached it, so another watch can start from it. */
   get cursor(): Cursor | undefined {
     return this.#watch.cursor
   }
 
-  /** Whether recent waits suggest that the next one will end with a grant. */
+  /**
+   * Whether recent waits suggest that the next one will end with a grant: a direct handover by the releasing holder.
+   */
   get expectsGrant(): boolean {
     const nowMs = this.#context.runtime.clock.monotonicMs()
     return this.#wasGranted && !this.#isClosed && nowMs >= this.#distrustUntilMs
   }
 
-  /** Records how a wait has ended, and whether it had relied on a grant. */
+  /**
+   * Records whether a wait ended with a direct handover of the lock (a grant), and whether the waiter had relied on
+   * one.
+   */
   recordOutcome(wasGranted: boolean, wasExpected: boolean): void {
     this.#wasGranted = wasGranted
     if (wasExpected && !wasGranted)
       this.#distrustUntilMs = this.#context.runtime.clock.monotonicMs() + DISTRUST_MS
   }
 
-  /** Records a waiter that was in the queue when this process handed the lock over. */
+  /**
+   * Remembers a waiter that was in the queue when this process handed the lock over. If that waiter is still there when
+   * this process joins the queue again, the queue need not be read.
+   */
   recordWaiterAhead(row: Comparison): void {
     this.#waiterAhead = { row, untilMs: this.#context.runtime.clock.monotonicMs() + WAITER_AHEAD_MS }
   }
 
-  /** Returns that waiter once, if it is probably still waiting and a grant is expected. */
+  /**
+   * Returns and forgets the waiter saved by `recordWaiterAhead`, if it is probably still waiting and the lock is
+   * expected to be handed over directly.
+   */
   takeWaiterAhead(): Comparison | undefined {
     const ahead = this.#waiterAhead
     this.#waiterAhead = undefined
@@ -90,7 +113,10 @@ export class GrantWatch {
     return isRecent && this.expectsGrant ? ahead.row : undefined
   }
 
-  /** Resolves when the row is rewritten after this version, or when the grant is overdue. */
+  /**
+   * Resolves when the waiter's row is rewritten after this version, which signals a handover of the lock, or after
+   * `GRANT_OVERDUE_MS`.
+   */
   untilRowAfter(version: Version): Promise<void> {
     if (this.rowAfter(version) !== undefined) return Promise.resolve()
     return new Promise((resolve) => {
@@ -104,7 +130,7 @@ export class GrantWatch {
     })
   }
 
-  /** The row, if it was rewritten after this version and has not been deleted since. */
+  /** Returns the watched waiter row, if it was rewritten after this version and has not been deleted since. */
   rowAfter(version: Version): StoredRow | undefined {
     return this.#row !== undefined && isNewer(this.#row.version, version) ? this.#row : undefined
   }
@@ -130,7 +156,8 @@ export class GrantWatch {
         for (const listener of this.#listeners) listener()
       }
     } catch {
-      // This watch is only a shortcut. The waiter also watches its predecessor, and reports the errors of that watch.
+      // Ignore errors, because this watch is only an optimization. The waiter also watches the waiter ahead of it, and
+      // reports the errors of that watch.
     }
     this.#close()
   }

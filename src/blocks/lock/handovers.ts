@@ -14,7 +14,10 @@ import {
   waiterKey,
 } from './waiter.ts'
 
-/** Maximum number of successors that a holder's row lists. */
+/**
+ * Maximum number of further waiters listed in a new holder's row, so that it can hand the lock on without reading the
+ * queue.
+ */
 const SUCCESSORS_MAX = 16
 const REFUSED_LEASES_MAX = 1_000
 
@@ -37,7 +40,10 @@ interface SharesLeases {
 export class Handovers {
   readonly #context: BlockContext
   readonly #store: KeyValueStore & SharesLeases
-  /** Leases that the store has refused, because they have ended or belong to another user. */
+  /**
+   * Ids of waiters' leases that the store refused in a handover, because they have ended or belong to another user. No
+   * further handover to them is tried.
+   */
   readonly #refusedLeases = new Set<string>()
 
   constructor(context: BlockContext) {
@@ -50,8 +56,9 @@ export class Handovers {
   }
 
   /**
-   * Returns the known waiters behind the new holder. Returns undefined if nothing was written, in which case the caller
-   * must delete the holder's row. Rejects only if the outcome of the commit is unknown.
+   * Hands the lock to the first waiter, and returns the known waiters behind that new holder. Returns undefined if
+   * nothing was written, in which case the caller must delete the holder's row. Rejects only if the outcome of the
+   * commit is unknown.
    */
   async handOver(
     holder: Comparison,
@@ -79,7 +86,8 @@ export class Handovers {
     const value = encodeWaiter({ state: 'holds', permits: 1, owner, by, since, lease: leaseId, successors })
     try {
       const lease = this.#store.manualLeases!.named(leaseId)
-      // The put is first, so that the waiter learns of its grant before it learns that its predecessor has left.
+      // Put the new holder's row before deleting the old one, so that the waiter learns that it has the lock before it
+      // learns that the previous holder has left.
       const operations = [
         { kind: 'put', key, value, lease },
         { kind: 'delete', key: holder.key },
@@ -89,21 +97,23 @@ export class Handovers {
       return committed ? successors : undefined
     } catch (error) {
       if (!(error instanceof DureError) || error.outcome === 'unknown') throw error
-      // The ordinary release that follows reports the error, unless it concerned only the grant.
+      // The handover failed without writing, so the caller falls back to deleting the holder's row. That reports the
+      // error, unless it concerned only the handover.
       if (this.#refusedLeases.size >= REFUSED_LEASES_MAX) this.#refusedLeases.clear()
       if (hasCode(error, 'lease-lost') || hasCode(error, 'forbidden')) this.#refusedLeases.add(leaseId)
       return undefined
     }
   }
 
-  /** The waiters behind the holder, up to the first one that does not accept a grant. */
+  /** Reads the waiters behind the holder, up to the first one that does not accept a direct handover of the lock. */
   async #readSuccessors(holder: Comparison, name: string, options: CallOptions): Promise<Successor[]> {
     const waiters: Waiter[] = []
     try {
       for await (const row of this.#store.range(queueRange('+lock', name), options))
         waiters.push(decodeWaiter(row))
     } catch {
-      // The ordinary release needs no read, and reports a store that is still failing.
+      // If the queue cannot be read, skip the handover. The caller then just deletes the holder's row, which needs no
+      // read and reports a store that is still failing.
       return []
     }
     const [first, ...behind] = inQueueOrder(waiters)

@@ -2,22 +2,22 @@ import { groupBy } from '../../foundation/group-by.ts'
 import type { CallOptions, KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
 import { decodeWaiter, inQueueOrder, namespaceRange, queueRange, type Waiter } from './waiter.ts'
 
-/** An election is a lock in a namespace of its own. */
+/** Whether to list locks or elections. An election is implemented as a lock under a separate key prefix. */
 export type LockKind = 'lock' | 'election'
 
 export interface LockSummary {
   readonly name: string
   readonly permits: number
   readonly holders: readonly Contender[]
-  /** In the order in which they will acquire the lock. */
+  /** The waiters, in the order in which they will acquire the lock. */
   readonly waiters: readonly Contender[]
 }
 
 /** A call that holds a lock or waits for it. */
 export interface Contender {
-  /** The name of the process. */
+  /** The name of the process that holds the lock or waits for it. */
   readonly by: string
-  /** In milliseconds since 1970. */
+  /** When the call acquired the lock or started to wait, in milliseconds since 1970. */
   readonly since: number
   /** The fencing token, if this is a holder. */
   readonly token: number
@@ -50,7 +50,8 @@ export async function listLockPage(
   for await (const row of store.range(range, options)) {
     const waiter = decodeWaiter(row)
     if (names.add(waiter.name).size > limit || waiters.length === PAGE_ROWS_MAX) {
-      // A lock whose queue was read in part starts the next page, unless it fills this one.
+      // The page is full. Leave a lock whose queue was only partly read for the next page, unless it is the only lock
+      // on this one.
       const complete = names.size === 1 ? waiters : waiters.filter(({ name }) => name !== waiter.name)
       return { locks: summarize(complete), next: complete.at(-1)!.name }
     }

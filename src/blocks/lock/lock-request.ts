@@ -7,9 +7,12 @@ import type { KnownQueue } from './handovers.ts'
 export interface LockRequest {
   readonly permits: number
   readonly owner: string
-  /** Whether the owner holds another lock. Only then can it be part of a deadlock. */
+  /** Whether the caller already holds another lock. Only then can it be part of a deadlock. */
   readonly isNested: boolean
-  /** Whether the lock is for a remote holder, which neither receives nor makes grants. */
+  /**
+   * Whether the lock is for a holder outside Dure, such as an HTTP client. Such a holder takes no part in direct
+   * handovers from one holder to the next.
+   */
   readonly isRemote?: boolean
   /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined
@@ -17,7 +20,7 @@ export interface LockRequest {
   readonly onBlocked?: () => void
   /** Called with each transient error that is retried. */
   readonly onRetry?: (error: unknown) => void
-  /** Reports transient errors during the wait. The default is a task that all waits share. */
+  /** The task that reports transient store errors during the wait. The default is a task that all waits share. */
   readonly task?: BackgroundTask
 }
 
@@ -25,23 +28,31 @@ export interface LockRequest {
 export interface Held {
   readonly rows: readonly Comparison[]
   readonly lease: Lease
-  /** Present if the release should grant the lock to the next waiter. */
+  /** The known waiters for the lock. Present if the release should hand the lock directly to the first of them. */
   readonly queue?: KnownQueue
 }
 
-/** The progress of one wait, which outlasts its retries. */
+/** The state of one wait for a lock. It is kept across retries after transient errors. */
 export interface WaitState {
   /** The session in which the waiter last tried to join the queue. */
   session: Session | undefined
-  /** Whether the outcome of that commit is known. */
+  /**
+   * Whether the outcome of the commit that joined the queue is known. If not, that commit may still be applied later.
+   */
   isOutcomeKnown: boolean
   /** The id of the cycle that the previous deadlock check found. */
   cycle: string | undefined
-  /** Whether a predecessor has just left the queue. */
+  /** Whether a holder or waiter ahead of this one has just left the queue. */
   hasPredecessorLeft: boolean
-  /** Whether the queue has had other rows. The release then hands the lock over. */
+  /**
+   * Whether other holders or waiters were seen in the queue. If so, the release hands the lock directly to the next
+   * waiter.
+   */
   isContended: boolean
-  /** Whether the waiter has waited for a grant without watching its predecessor. It does so at most once. */
+  /**
+   * Whether the waiter has already waited for a direct handover of the lock without watching the waiter ahead of it. It
+   * does so at most once.
+   */
   hasExpectedGrant: boolean
 }
 

@@ -34,7 +34,7 @@ export interface RemoteLockOptions extends LockOptions {
   readonly leaseMs: number
   /** The name of the holder, shown to operators. */
   readonly by: string
-  /** The timeout of the commit that hands the lock to the holder. */
+  /** The timeout of the commit that transfers the acquired lock from this process to the remote holder. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -44,11 +44,17 @@ const notInLocks = {
   ttlMs: 'a lock is renewed for as long as its function runs',
 }
 
-/** How long the fast path for free locks is skipped after the store has failed or rejected it. */
+/**
+ * How long to skip the fast path, which acquires a free lock in one commit, after the store has failed or rejected that
+ * commit.
+ */
 const SKIP_FAST_PATH_MS = 10_000
 const CONTENDED_MAX = 1_000
 
-/** The lock whose function is running. Nested calls extend its owner id, which lets others detect deadlocks. */
+/**
+ * The enclosing `dure.lock` call, whose function is running. Nested calls extend its owner id, which lets others detect
+ * deadlocks.
+ */
 interface Outer {
   readonly store: KeyValueStore
   readonly owner: string
@@ -66,13 +72,16 @@ export type LockInterceptor = <Result>(
 ) => Promise<Result>
 const interceptors = new AsyncLocalStorage<LockInterceptor>()
 
-/** Passes the locks that `run` takes through an interceptor. A saga uses this to release a lock whose function will never return. */
+/**
+ * Runs `run` so that each `dure.lock` call inside it goes through the interceptor. A saga uses this to release a lock
+ * whose function will never return.
+ */
 export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => Result): Result =>
   interceptors.run(interceptor, run)
 
 interface Acquired {
   readonly held: readonly Held[]
-  /** Each function admits the next waiter of this process. */
+  /** One function per lock, which lets the next call of this process that waits in memory for that lock proceed. */
   readonly leave: readonly (() => void)[]
 }
 
@@ -81,11 +90,14 @@ export class Locks {
   readonly #context: BlockContext
   readonly #queues: WaitQueues
   readonly #localQueues = new LocalWaitQueues()
-  /** Until this time, even a free lock is acquired through its wait queue. */
+  /** Until this time the one-commit fast path is skipped, so even a free lock is acquired through its wait queue. */
   #queueUntilMs = 0
-  /** Locks that were contended last time, oldest first. The fast path would probably waste a commit on them. */
+  /**
+   * Names of the locks that were contended last time, oldest first. They skip the fast path for free locks, which would
+   * probably waste a commit.
+   */
   readonly #contended = new Set<string>()
-  /** Monotonic counters. */
+  /** The number of locks acquired and the total time spent waiting for them, for `dure.counts()`. */
   readonly counts = { locks: 0, lockWaitMs: 0 }
   readonly remote: RemoteHolders
 
@@ -112,8 +124,9 @@ export class Locks {
   }
 
   /**
-   * Acquires a lock for a remote holder, and returns its fencing token. The lock no longer depends on this process:
-   * `remote` renews and releases it. If this call rejects, the lock is released.
+   * Acquires a lock on behalf of a remote holder, such as an HTTP client, and returns its fencing token. The lock then
+   * no longer depends on this process: it is renewed and released through `remote`. If this call rejects, the lock is
+   * released.
    */
   async acquireRemote(name: string, options: RemoteLockOptions): Promise<number> {
     const { leaseMs, by, permits = 1, signal, timeoutMs } = options
@@ -131,7 +144,8 @@ export class Locks {
       }
       if (signal?.aborted) throw aborted(signal)
     } catch (error) {
-      // This deletes the row whether or not it was detached. A delayed detach then fails its comparison.
+      // Release the lock, whether or not `detach` has already moved its row to a TTL. A `detach` commit that arrives
+      // later then fails its comparison.
       await this.#release(acquired)
       throw asDefiniteFailure([name], error)
     }
@@ -179,9 +193,9 @@ export class Locks {
   }
 
   /**
-   * The fast path. Returns undefined if the caller must wait in the queue. It needs a range comparison, which a cluster
-   * rejects until all its members have joined and been upgraded. The queue works without one, at the cost of more
-   * writes.
+   * The fast path: acquires free locks in one commit, or returns undefined if the caller must wait in the queue. It
+   * needs a range comparison, which a cluster rejects until all its members have joined and been upgraded. The queue
+   * works without one, at the cost of more writes.
    */
   async #acquireIfFree(names: readonly string[], request: LockRequest): Promise<Held | undefined> {
     const { clock } = this.#context.runtime
@@ -197,7 +211,7 @@ export class Locks {
     }
   }
 
-  /** Returns whether all locks were still held. */
+  /** Releases the locks, and returns whether all of them were still held. */
   async #release({ held, leave }: Acquired): Promise<boolean> {
     const releases = held.map((each) => this.#queues.release(each))
     const released = releases.length === 1 ? [await releases[0]] : await Promise.all(releases)
@@ -222,7 +236,10 @@ export class Locks {
     const onAbort = (): void => ended?.abort(aborted(signal))
     if (signal?.aborted) throw aborted(signal)
     signal?.addEventListener('abort', onAbort, { once: true })
-    /** Whether another call is known to be ahead, in this process or in the store. */
+    /**
+     * Whether another call is known to be ahead of this one for the lock. It decides whether a timeout is reported as
+     * `not-acquired` or as an unresponsive store.
+     */
     let isBlocked = true
     let lastError: unknown
     const onRetry = (error: unknown): void => void (lastError = error)
@@ -242,7 +259,8 @@ export class Locks {
     const held: Held[] = []
     const leave: (() => void)[] = []
     try {
-      // A nested call skips the local queue, so that deadlock detection can see its wait. `waitMs: 0` never waits.
+      // Wait first in this process's in-memory queue for each lock. A nested call skips that queue, so that deadlock
+      // detection can see its wait in the store, and so does a call with `waitMs: 0`, which never waits.
       for (const name of base.isNested || waitMs === 0 ? [] : names) {
         leave.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
       }
@@ -292,7 +310,8 @@ function noResponseError(
 }
 
 /**
- * Turns an unknown outcome into a definite failure: the function did not run, and any row that was written is removed.
+ * Converts an error with an unknown outcome into a definite failure to acquire the lock. That is safe because the
+ * caller's function did not run, and any lock row that was written is removed.
  */
 function asDefiniteFailure(names: readonly string[], error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'failed') return error

@@ -25,7 +25,7 @@ export class LossSignal {
     return this.#controller.signal
   }
 
-  /** Called when the function has returned. */
+  /** Called when the function that ran under the lock has returned. */
   end(): void {
     this.#hasEnded = true
     if (this.#controller === undefined) return

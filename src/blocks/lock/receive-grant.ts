@@ -5,8 +5,8 @@ import type { Held, LockRequest, WaitState } from './lock-request.ts'
 import { decodeWaiter, type Waiter } from './waiter.ts'
 
 /**
- * Returns the lock if this row is a grant to the request. A grant on a lease that may have expired is not accepted,
- * because the process may have been paused while the lock passed on.
+ * Returns the held lock if this row shows that the previous holder has handed the lock to this request. A handover on a
+ * lease that may have expired is not accepted, because this process may have been paused while the lock passed on.
  */
 export function asGrant(row: Waiter, request: LockRequest, lease: Lease): Held | undefined {
   const { name, key, version, owner, successors } = row
@@ -15,7 +15,10 @@ export function asGrant(row: Waiter, request: LockRequest, lease: Lease): Held |
   return { rows: [{ key, version }], lease, queue: { name, successors } }
 }
 
-/** Returns the lock if the watch has delivered a grant to the waiter that joined the queue at this version. */
+/**
+ * Returns the held lock if the watch has reported its handover to this waiter. `joined` is the version at which the
+ * waiter joined the queue.
+ */
 export function receivedGrant(
   watch: GrantWatch | undefined,
   joined: Version,
@@ -26,7 +29,10 @@ export function receivedGrant(
   return row && asGrant(decodeWaiter(row), request, lease)
 }
 
-/** Waits briefly for a grant alone. Returns undefined if the waiter must go on to watch its predecessor. */
+/**
+ * Waits briefly for the holder to hand over the lock directly. Returns undefined if it does not; the waiter must then
+ * watch the waiter ahead of it.
+ */
 export async function expectGrant(
   watch: GrantWatch,
   joined: Version,

@@ -54,7 +54,10 @@ export class RemoteHolders {
     return (await this.#store.commit({ comparisons: [row], operations }, options)).committed
   }
 
-  /** Restarts the TTL, by default with its previous length, and returns that length. Throws `lease-lost`. */
+  /**
+   * Renews a remote holder's lock by restarting the TTL of its row, by default with the previous duration, and returns
+   * that duration. Throws `lease-lost` if the lock is no longer held.
+   */
   async heartbeat(lock: RemoteLock, leaseMs: number | undefined, options: CallOptions): Promise<number> {
     const holder = await this.#change(lock, options, ({ name: _name, key, version: _version, ...record }) => {
       const ttlMs = leaseMs ?? record.leaseMs
@@ -63,7 +66,7 @@ export class RemoteHolders {
     return leaseMs ?? holder.leaseMs!
   }
 
-  /** Throws `lease-lost` if the lock is not held with this token. */
+  /** Releases a remote holder's lock. Throws `lease-lost` if the lock is not held with this fencing token. */
   async release(lock: RemoteLock, options: CallOptions): Promise<void> {
     await this.#change(lock, options, ({ key }) => ({ kind: 'delete', key }))
   }
@@ -79,8 +82,8 @@ export class RemoteHolders {
   ): Promise<Result> {
     const findAll = () => Promise.all(locks.map((lock) => this.#find(lock, options)))
     const { signal } = new AbortController()
-    // A lock that is not held gets a claim that never matches. The commit is still called, because its idempotency key
-    // may show that it succeeded while the lock was held.
+    // A lock that is no longer held gets a claim whose comparison always fails. `commit` is still called, because its
+    // idempotency key may show that an earlier attempt succeeded while the lock was held.
     const claimFor = ({ name, token }: RemoteLock, holder: Waiter | undefined): Claim => {
       const { key, version } = holder ?? { key: waiterKey('+lock', name, ''), version: token as Version }
       return claimOf(this.#store, [{ key, version }], signal)
@@ -98,7 +101,10 @@ export class RemoteHolders {
     }
   }
 
-  /** Writes the holder's row. The comparison fails only if the row has expired, or another request has changed it. */
+  /**
+   * Updates or deletes the holder's row with a compare-and-set, and reads it again if it has expired or another request
+   * has changed it. Throws `lease-lost` if the lock is not held.
+   */
   async #change(
     lock: RemoteLock,
     options: CallOptions,

@@ -8,7 +8,7 @@ interface DeletionOptions {
   readonly cursor: Cursor
   readonly signals: readonly (AbortSignal | undefined)[]
   readonly timeoutMs: number | undefined
-  /** Subscribes to a grant of the lock, and returns a function that unsubscribes. */
+  /** Calls the listener when the lock is handed directly to this waiter. Returns a function that unsubscribes. */
   readonly onGrant: (listener: () => void) => (() => void) | undefined
 }
 
@@ -19,13 +19,17 @@ interface Deletion {
 }
 
 /**
- * Whether the predecessor held the lock when its row was deleted. The watch starts before the queue was read and keys
- * are reused, so an older deletion is that of an earlier row.
+ * Whether this deletion means that `predecessor`, the entry ahead in the queue, has left as the lock's holder. A
+ * deletion older than that entry is ignored: the watch starts before the queue is read and keys are reused, so it
+ * belongs to an earlier row.
  */
 export const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
   isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'
 
-/** Returns the first deletion in the range, or undefined after an abort, the timeout or a grant. */
+/**
+ * Waits for the first deletion of a row in the range, and returns it. Returns undefined after an abort, the timeout, or
+ * a direct handover of the lock to this waiter.
+ */
 export async function untilDeletion(
   { store, runtime }: BlockContext,
   range: KeyRange,

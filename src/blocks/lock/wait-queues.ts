@@ -41,7 +41,10 @@ import { WaiterKeys } from './waiter-keys.ts'
 /** How often a waiter that holds another lock checks for a deadlock. */
 const DEADLOCK_CHECK_MS = 500
 const RETRY_DELAY_MS = 500
-/** The timeout of one store call. It is short because the first waiter blocks all others while it awaits a response. */
+/**
+ * The timeout of one store call by a lock waiter. It is short because the first waiter in a queue blocks all others
+ * while it awaits a response.
+ */
 export const CALL = { timeoutMs: 1_000 } satisfies CallOptions
 /** The timeout for retrying a release. No caller waits for it, and it should succeed even when the store is slow. */
 const RELEASE_RETRY_CALL = { timeoutMs: 5_000 } satisfies CallOptions
@@ -77,7 +80,7 @@ export class WaitQueues {
     this.#releases = new BackgroundTask(context, { where, action: 'release' })
   }
 
-  /** Acquires all names in one commit if they are free and have no waiters. Otherwise returns undefined. */
+  /** Acquires all named locks in one commit if they are free and have no waiters. Otherwise returns undefined. */
   async tryAcquire(
     names: readonly string[],
     request: LockRequest,
@@ -129,7 +132,7 @@ export class WaitQueues {
       if (signal?.aborted || !isTransient(error)) throw error
       task.failed(error)
       request.onRetry?.(error)
-      // There is no backoff, because the first waiter blocks all others.
+      // Retry after a fixed delay instead of a growing backoff, because the first waiter in a queue blocks all others.
       return RETRY_DELAY_MS
     }
     try {
@@ -163,7 +166,8 @@ export class WaitQueues {
       const wereHeld =
         (queue !== undefined && (await this.#handOver(rows[0]!, queue))) ||
         (await this.#commits.remove(rows, isFirst ? CALL : RELEASE_RETRY_CALL))
-      // After a retry the keys cannot be reused: the earlier delete may still arrive, and would remove the new row.
+      // Reuse the row keys only if the first attempt deleted them. After a retry, the earlier delete may still arrive,
+      // and would remove a new row with the same key.
       if (wereHeld && isFirst) for (const { key } of rows) this.#keys.recycle(key)
       this.#releases.succeeded()
       return wereHeld
@@ -176,7 +180,8 @@ export class WaitQueues {
 
   async #handOver(holder: Comparison, queue: KnownQueue): Promise<boolean> {
     const remaining = await this.#handovers.handOver(holder, queue, CALL)
-    // The first of them may become the holder before this process joins the queue again.
+    // Remember the last known waiter, so that this process can join the queue again without reading it. The first
+    // remaining waiter would not do: it may be the holder by then.
     if (remaining !== undefined && remaining.length > 1) {
       const [id, version] = remaining.at(-1)!
       this.#grants.find(holder.key)?.recordWaiterAhead({ key: waiterKey('+lock', queue.name, id), version })
@@ -184,7 +189,10 @@ export class WaitQueues {
     return remaining !== undefined
   }
 
-  /** Elections do not use grants, because a candidate that has crashed would be listed as the leader. */
+  /**
+   * Whether the holder hands the lock directly to the next waiter when it releases it. Elections never do, because a
+   * candidate that has crashed would be listed as the leader.
+   */
   #usesGrants({ permits, isRemote }: LockRequest): boolean {
     return this.#namespace === '+lock' && permits === 1 && !isRemote && this.#handovers.isSupported
   }
@@ -205,7 +213,10 @@ export class WaitQueues {
     )
   }
 
-  /** Joins the queue if necessary, and acquires the lock or waits for a change. Undefined means: call it again. */
+  /**
+   * Performs one round of waiting: joins the queue if necessary, then acquires the lock or waits for a change. Returns
+   * undefined if the caller must call it again.
+   */
   async #advance(
     name: string,
     key: Uint8Array,
@@ -225,7 +236,8 @@ export class WaitQueues {
         return undefined
       }
       if (watch !== undefined && version !== undefined && waiterAhead !== undefined) {
-        // The commit has shown that the queue is not empty, so there is no need to read it.
+        // The join commit confirmed that another waiter is still ahead, so wait for a handover without reading the
+        // queue.
         markBlocked(request, progress)
         const held = await expectGrant(watch, version, request, progress, lease)
         if (held !== undefined) return held
@@ -242,7 +254,8 @@ export class WaitQueues {
     const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     const waiter = queue[position]
     if (waiter === undefined) {
-      // The row expired with its session, or was never written. The waiter rejoins at the end of the queue.
+      // This waiter's row is not in the queue: it expired with its session, or was never written. The waiter rejoins at
+      // the end.
       if (progress.session !== session) progress.session = undefined
       else await this.#session.fence(session)
       return undefined
@@ -250,11 +263,12 @@ export class WaitQueues {
     const task = request.task ?? this.#waits
     task.succeeded()
     checkPermits(queue, waiter)
-    // A waiter further back may rely on a grant from this one, even if this one has not had to wait.
+    // If the queue has any other entry, hand the lock over on release. A waiter further back may rely on that, even if
+    // this one did not have to wait.
     if (queue.length > 1) progress.isContended = true
     const granted = asGrant(waiter, request, lease)
     if (granted !== undefined) return granted
-    // After an abort, another wait may be reusing the key.
+    // Stop before writing if the wait was aborted, because another wait may already be reusing this row key.
     request.signal?.throwIfAborted()
     if (position < request.permits) return this.#promote(waiter, request, lease)
     markBlocked(request, progress)
@@ -262,13 +276,15 @@ export class WaitQueues {
     const outer = ahead.find(({ owner, permits }) => isWithin(request.owner, owner) && permits === 1)
     if (outer !== undefined) throw selfDeadlockError(name)
     const watch = waiter.lease === undefined ? undefined : this.#grants.open(key, cursor)
-    // A predecessor that is still waiting will find this waiter when it releases the lock. A holder may not.
+    // A direct handover can be expected only if the entry ahead is itself still waiting: it will know of this waiter
+    // when it releases the lock. The current holder may not.
     const willBeGranted = position > 1 && ahead.at(-1)!.lease !== undefined && !request.isNested
     if (watch?.expectsGrant && willBeGranted && !progress.hasExpectedGrant) {
       const held = await expectGrant(watch, waiter.version, request, progress, lease)
       if (held !== undefined) return held
     }
-    // With one permit, the direct predecessor must leave first. With several, any deletion may free a permit.
+    // With one permit, watch only the entry directly ahead, which must leave first. With several, watch the whole
+    // queue, because any deletion may free a permit.
     const watched =
       request.permits === 1 ? singleKeyRange(ahead.at(-1)!.key) : queueRange(this.#namespace, name)
     const deletion = await untilDeletion(this.#context, watched, {
@@ -280,7 +296,8 @@ export class WaitQueues {
     const grant = receivedGrant(watch, waiter.version, request, lease)
     if (grant !== undefined) return grant
     if (request.permits === 1 && deletion !== undefined && hasHolderLeft(ahead.at(-1)!, deletion)) {
-      // The only holder was first in the queue, so its successor is first now.
+      // The lock's only holder was directly ahead and has left, so this waiter is first and can take the lock without
+      // reading the queue.
       request.signal?.throwIfAborted()
       return (
         (await this.#promote(waiter, request, lease)) ?? receivedGrant(watch, waiter.version, request, lease)
@@ -291,7 +308,10 @@ export class WaitQueues {
     return undefined
   }
 
-  /** Writes the waiter's row, and returns its version. With `waiterAhead`, it does so only if that row is unchanged. */
+  /**
+   * Joins the queue by writing the waiter's row, and returns the row's version. If `waiterAhead` is given, it joins
+   * only if that other waiter's row is unchanged.
+   */
   async #join(
     key: Uint8Array,
     request: LockRequest,
@@ -307,7 +327,8 @@ export class WaitQueues {
     const operations = [{ kind: 'put', key, value, lease }] as const
     const comparisons = waiterAhead === undefined ? [fencingRow] : [fencingRow, waiterAhead]
     const result = await this.#store.commit({ comparisons, operations }, CALL).catch((error: unknown) => {
-      // No row was written, and deleting it would be forbidden too.
+      // After `forbidden` no row was written. Clearing `session` skips the clean-up, whose delete would be forbidden
+      // too.
       if (hasCode(error, 'forbidden') && !hasUnknownOutcome(error)) progress.session = undefined
       throw error
     })
@@ -318,8 +339,9 @@ export class WaitQueues {
   }
 
   /**
-   * After a waiter or one of several holders has left, this waiter may be first. An eventual read is enough: a waiter
-   * that is first stays first, and the commit verifies that its row still exists.
+   * Acquires the lock if this waiter is now first, after another waiter or one of several holders has left. An
+   * eventually consistent read is enough: a waiter that is first stays first, and the commit verifies that its row
+   * still exists.
    */
   async #acquireIfFirst(
     name: string,
@@ -332,7 +354,8 @@ export class WaitQueues {
     const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     request.signal?.throwIfAborted()
     if (position === -1 || position >= request.permits) return undefined
-    // A granted row is not rewritten, because that write could commit after the grant has been accepted.
+    // If the lock was already handed to this waiter (its row has `successors`), do not rewrite the row: that write
+    // could commit after the handover has been accepted, and change the row's version.
     if (queue[position]!.successors !== undefined) return undefined
     return this.#promote(queue[position]!, request, lease)
   }
@@ -346,7 +369,10 @@ export class WaitQueues {
     return result.committed ? { rows: [{ key, version: result.version }], lease } : undefined
   }
 
-  /** A cycle that is identical in two consecutive checks is a real deadlock. */
+  /**
+   * Throws `deadlock` if two consecutive checks find the same wait-for cycle, which shows that it is real, and this
+   * waiter is the youngest in it.
+   */
   async #checkDeadlock(waiter: Waiter, progress: WaitState): Promise<void> {
     const cycle = findCycle(await this.#read(namespaceRange(this.#namespace)), waiter)
     const id = cycle && cycleId(cycle)
@@ -355,7 +381,8 @@ export class WaitQueues {
   }
 
   /**
-   * Returns the range comparisons for acquiring all names immediately, or undefined if one is known to be unavailable.
+   * Returns the range comparisons with which one commit can acquire all named locks immediately, or undefined if one is
+   * known to be unavailable.
    */
   async #freeRanges(
     names: readonly string[],

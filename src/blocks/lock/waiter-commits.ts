@@ -8,7 +8,10 @@ import { type BatchedCall, CallBatcher } from '../core/batching/call-batcher.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 
-/** Batching pauses this long after a lock was not free, because one failure costs its whole batch a round trip. */
+/**
+ * How long lock acquisitions are not batched after one found its lock taken, because one failure costs its whole batch
+ * a round trip.
+ */
 const UNBATCHED_MS = 1_000
 const NO_NAMES: readonly string[] = []
 
@@ -31,7 +34,10 @@ export class WaiterCommits {
     )
   }
 
-  /** Requests with a lock name in common are never batched together, because both would find its queue empty. */
+  /**
+   * Sends a commit that acquires free locks, batched with others if possible. Requests with a lock name in common are
+   * never batched together, because both would find that lock's queue empty.
+   */
   async acquire(change: Required<Omit<Change, 'call'>>, options: CallOptions): Promise<CommitResult> {
     const { store, runtime } = this.#context
     const { names, comparisons, ranges, operations } = change

@@ -17,12 +17,21 @@ export interface WaiterRecord {
   /** For display: the name of the process, and when it wrote the row, in milliseconds since 1970. */
   readonly by: string
   readonly since: number
-  /** Only for a remote holder: its fencing token, and the TTL of its row. See `RemoteHolders`. */
+  /**
+   * Set only for a remote holder, such as an HTTP client: its fencing token, and the TTL of its row. See
+   * `RemoteHolders`.
+   */
   readonly token?: number | undefined
   readonly leaseMs?: number | undefined
-  /** Only for a waiter that accepts a grant, and for the holder that it becomes: the id of its lease. See `Handovers`. */
+  /**
+   * The id of the waiter's lease, which lets the releasing holder hand it the lock directly. Set only if the waiter
+   * accepts that, and kept once it holds the lock. See `Handovers`.
+   */
   readonly lease?: string | undefined
-  /** Only for a holder that was granted the lock: the first waiters behind it, as far as its predecessor knew them. */
+  /**
+   * Set only if the previous holder handed over the lock directly: the next waiters in the queue, as far as that holder
+   * knew them.
+   */
   readonly successors?: readonly Successor[] | undefined
 }
 
@@ -36,7 +45,7 @@ export interface Waiter extends WaiterRecord {
   readonly version: Version
 }
 
-/** `+lock 0x00 name 0x00 id`. */
+/** Builds the row key of a holder or waiter, such as `+lock 0x00 name 0x00 id`. */
 export const waiterKey = (namespace: Namespace, name: string, id: string): Uint8Array =>
   utf8(`${namespace}\0${name}\0${id}`)
 

@@ -22,13 +22,19 @@ import { outboxDeadLetterKey, outboxTopicNames } from '../topic/outbox-dead-lett
 import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
 import { untilResumed } from './restore-pause.ts'
 
-/** The key prefix of all outbox sequences. */
+/** The key prefix of the events that wait in the outbox, for all topics. */
 const OUTBOX_PREFIX = `+topic\0${outboxTopic('')}`
 const ELECTION = 'dure-outbox'
 const WHERE = 'outbox'
-/** A leader that keeps failing for this long resigns: another process may be able to reach the log. */
+/**
+ * The relay's leader resigns after failing for this long, because another process may be able to reach the external
+ * log.
+ */
 const RESIGN_AFTER_MS = 10_000
-/** A process that has resigned leads again within this time if it is the only candidate. */
+/**
+ * How long after resigning as relay leader this process still reports the relay's failures in its health. If it is the
+ * only candidate, it leads again within this time.
+ */
 const RESIGNED_MS = 3_000
 /** Maximum retry delay. While one topic keeps failing, the other topics are delayed by up to this long. */
 const RETRY_MS_MAX = 1_000
@@ -55,13 +61,17 @@ export function relay(
   let resignedAtMs = Number.NEGATIVE_INFINITY
   const worker = {
     get health(): WorkerHealth {
-      // Failures from this process's time as the leader are no longer reported once another process has taken over.
+      // Report the relay's failures only while this process leads or has just resigned, not once another process has
+      // taken over.
       const isOurs = candidate.isLeading || clock.monotonicMs() - resignedAtMs < RESIGNED_MS
       const { health } = isOurs && campaign.health.state === 'running' ? task : campaign
       return { ...health, kind: 'outbox', name: 'relay' }
     },
   }
-  /** This is only a warning: publishers and consumers usually leave the relay to a process that has the role. */
+  /**
+   * Withdraws from the relay election if this user may not run the relay. That is only a warning, because publishers
+   * and consumers usually leave the relay to a process that has the required role.
+   */
   const onForbidden = (err: unknown): void => {
     const message = `${WHERE}: this process does not relay events, because its user lacks the role writer:+outbox/*`
     logOf(context).warnOnce({ event: 'relay-refused', where: WHERE, err }, message)
@@ -79,7 +89,7 @@ export function relay(
   return candidate
 }
 
-/** Reports the failures of the election, except for a missing role. */
+/** The background task of the relay's leader election. It reports all failures except `forbidden` (a missing role). */
 class Campaign extends BackgroundTask {
   readonly #onForbidden: (error: unknown) => void
 
@@ -166,7 +176,8 @@ class Relay {
         if (change.kind === 'put') return
       }
     } catch (error) {
-      // The watch history no longer reaches back to the cursor. The next pass finds any new events.
+      // `compacted` means that the store no longer has the changes since the cursor. Just return: the relay then reads
+      // the outbox again, and finds any new events.
       if (!hasCode(error, 'compacted')) throw error
     }
   }
@@ -194,7 +205,7 @@ class Relay {
     for (const refusal of await this.#appendOrRefuse(topic, events))
       if (!(await this.#deadLetter(topic, refusal))) return false
     const next = [events.at(-1)!.offset + 1]
-    // The next leader resumes from this position.
+    // Record how far the events were forwarded, so that the next leader of the relay resumes from there.
     const { committed } = await store.commit({
       comparisons: comparisonsOf(this.#leadership, store),
       operations: [{ kind: 'put', key: positionKey(topic), value: utf8(positionToText(next)) }],
@@ -215,7 +226,7 @@ class Relay {
         )
       if (!hasCode(error, 'invalid')) throw error
       if (events.length === 1) return [{ event: events[0]!, error }]
-      // The log has not said which event it refuses. Halving finds it.
+      // The external log does not say which event it refuses, so split the batch in half and try each half.
       const half = events.length >> 1
       const first = await this.#appendOrRefuse(topic, events.slice(0, half))
       return [...first, ...(await this.#appendOrRefuse(topic, events.slice(half)))]
@@ -228,8 +239,8 @@ class Relay {
   }
 
   /**
-   * Stores a dead letter before the position passes its event. A leader that repeats the batch writes the same row.
-   * Returns false if the leadership was lost.
+   * Stores a refused event as a dead letter, which must happen before the relay's position advances past it. A leader
+   * that repeats the batch writes the same row. Returns false if the leadership was lost.
    */
   async #deadLetter(topic: string, { event, error }: Refusal): Promise<boolean> {
     const { store, runtime } = this.#context

@@ -8,10 +8,16 @@ const POLL_MS = 1_000
 const PAUSED =
   'the relay is paused because this store was restored from a backup, and events wait in the store: run dure outbox resume if it replaces the original'
 
-/** Only a restore pauses the relay, so a store that was once found unpaused is not checked again. */
+/**
+ * The stores whose outbox relay was found not to be paused. They are not checked again, because only a restore from
+ * backup pauses the relay.
+ */
 const resumed = new WeakSet<BlockContext['store']>()
 
-/** Waits while the store is a restored copy whose outbox no operator has resumed. The task is `degraded` meanwhile. */
+/**
+ * Waits while the outbox relay is paused, which it is after a restore from backup until an operator resumes it. The
+ * task is reported as `degraded` meanwhile.
+ */
 export async function untilResumed(
   context: BlockContext,
   task: BackgroundTask,

@@ -6,7 +6,7 @@ import { parseRow } from '../core/rows/parse-row.ts'
 
 export const PROJECTIONS = '+projection\0'
 
-/** The position in the source topic up to which a version has applied events. */
+/** The position in the source topic up to which one version of a projection has applied events. */
 interface StoredCheckpoint {
   readonly topic: string
   readonly position: LogPosition
@@ -21,7 +21,9 @@ export const checkpointPrefix = (projection: string): string => `${PROJECTIONS}$
 export const checkpointKey = (projection: string, version: number): Uint8Array =>
   utf8(`${checkpointPrefix(projection)}${version}`)
 
-/** Parses the version from the key of a checkpoint row or a stuck row. */
+/**
+ * Parses the projection version from the key of a checkpoint row, or of a row that records why the projection is stuck.
+ */
 export const versionOf = (key: Uint8Array): number => Number(text(key).split('\0').at(-1))
 
 export const encodeCheckpoint = (checkpoint: StoredCheckpoint): Uint8Array => utf8(JSON.stringify(checkpoint))

@@ -2,7 +2,10 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { Stuck } from './stuck-rows.ts'
 
-/** The progress of a version, as it was read. A batch is applied only if the checkpoint is still the same. */
+/**
+ * How far one version of a projection had progressed when this was read. A batch of events is applied only if the
+ * stored checkpoint is still the same.
+ */
 export interface Checkpoint {
   /** Undefined if the version has not applied any event. */
   readonly position: LogPosition | undefined
@@ -13,7 +16,7 @@ export interface Checkpoint {
 export interface ProjectionBatch<Access> {
   readonly after: Checkpoint
   readonly position: LogPosition
-  /** The leadership under which the batch is applied. */
+  /** This process's claim as the projection's elected leader, under which the batch is applied. */
   readonly leadership: Claim
   /** Updates the view. It is called again if the transaction is retried. */
   readonly handle: (access: Access) => Promise<void>
@@ -35,8 +38,13 @@ export interface ProjectionTarget<Access> {
   promote(version: number): Promise<void>
   /** Removes the versions that are older than the live one. */
   removeOlder(): Promise<void>
-  /** Stores the error for `dure projection list`, if that command shows this kind of target. */
+  /**
+   * Stores why the projection is stuck, for `dure projection list`. Omitted by targets that this command does not show.
+   */
   recordStuck?(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void>
-  /** Unused keys in the ranges of the store that this target writes to; see `checkWriteAccess`. */
+  /**
+   * Returns keys that never exist, in the ranges of the store that this target writes to. `checkWriteAccess` uses them
+   * to test permissions at startup.
+   */
   probeKeys?(version: number): readonly Uint8Array[]
 }

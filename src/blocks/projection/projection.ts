@@ -110,7 +110,8 @@ export class Projection<Data, Row> {
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
       poll: async (call) => {
-        // A newer version may have gone live, in which case this version no longer advances.
+        // Check the live version's progress too: a newer version of the projection may have gone live, and this one
+        // then no longer advances.
         const live = await liveVersion(store, this.name, call)
         const isCurrent = live !== undefined && live >= this.#options.version
         return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
@@ -136,7 +137,8 @@ export class Projection<Data, Row> {
         const message = `projection ${this.name} is not built yet: call run() in at least one process`
         throw new DureError('unavailable', message, { retryable: true })
       }
-      // A new version may briefly lack the latest events. The rows of the previous version still exist.
+      // Keep reading the previous version, whose rows still exist, until the new live version includes the events that
+      // `upTo` has waited for.
       const cached = this.#live?.version ?? version
       if (version !== cached && !(await this.#hasReached(version, this.#awaitedPosition))) version = cached
       this.#live = { version, untilMs: nowMs + LIVE_CACHE_MS }

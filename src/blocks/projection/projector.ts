@@ -18,13 +18,22 @@ import type { ProjectionTarget } from './projection-target.ts'
 
 /** Maximum number of events per transaction. */
 const BATCH_EVENTS = 50
-/** After following this many batches of the log, the projector checks the live version and catches up again. */
+/**
+ * Maximum number of event batches applied while tailing the log, before the projector checks again which version is
+ * live and catches up.
+ */
 const FOLLOW_BATCHES_MAX = 100
-/** The delay before older versions are removed. Readers that have cached the live version may still use them. */
+/**
+ * How long after a new version goes live the older ones are removed. Until then, readers that have cached the previous
+ * live version may still use its rows.
+ */
 const REMOVE_OLDER_AFTER_MS = 10_000
 const TRACE_AGE_MS_MAX = 60_000
 
-/** The checkpoint has moved: a commit of this process succeeded after its timeout, or another process is the leader. */
+/**
+ * Creates the error for a checkpoint that changed unexpectedly: a commit of this process succeeded after its timeout,
+ * or another process is the leader.
+ */
 const checkpointConflict = (): DureError =>
   new DureError(
     'lease-lost',
@@ -57,7 +66,8 @@ export class Projector<Data, Access> {
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
   /**
-   * Whether this version had a checkpoint at the last read. If that checkpoint is gone, a newer version has removed it.
+   * Whether this projection version had a checkpoint at the last read. If it then disappears, a newer version has
+   * removed this one.
    */
   #hasCheckpoint = false
   /** Consecutive failures without progress. */
@@ -70,7 +80,10 @@ export class Projector<Data, Access> {
     this.#options = options
   }
 
-  /** Resolves when the leadership ends or a newer version is live. A failing event is retried until it succeeds. */
+  /**
+   * Applies events until the leadership ends or a newer version of the projection is live. A failing event is retried
+   * until it succeeds.
+   */
   async run(leadership: Claim): Promise<void> {
     const { target, version } = this.#options
     let removing: Promise<void> | undefined
@@ -92,7 +105,8 @@ export class Projector<Data, Access> {
       signal: leadership.signal,
       onFailure: (error) => this.#failed(error),
     })
-    // The next leader is now responsible for the failing event.
+    // This process has stopped projecting, so clear its failure state. The next leader reports any event that still
+    // fails.
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
@@ -104,7 +118,8 @@ export class Projector<Data, Access> {
     const where = `projection ${name}`
     const failures = ++this.#failures
     if (!(error instanceof EventFailure)) {
-      // The task itself passes permanent errors to `onTrouble`.
+      // Report a transient error to `onTrouble` once it keeps recurring. Permanent errors are passed to it by
+      // `#task.failed`.
       if (failures === PROJECTION_STUCK_AFTER_FAILURES && isTransient(error)) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
       }
@@ -173,7 +188,7 @@ export class Projector<Data, Access> {
     try {
       await task.retry(signal, () => target.removeOlder())
     } catch (error) {
-      // If the leadership has ended, the next leader removes the older versions.
+      // Do not report an error after the leadership has ended: the next leader removes the older versions.
       if (!signal.aborted) task.failed(error)
     }
   }
@@ -226,7 +241,7 @@ export class Projector<Data, Access> {
           for (const event of events) {
             handling = event
             reached = after(reached, event)
-            // Decoded on every attempt, because the handler may mutate it.
+            // The event is decoded again on every attempt of the transaction, because the handler may mutate it.
             const published = await this.#decode(event, reached)
             await this.#inTrace(event, async () => handle(published, access))
           }
@@ -238,7 +253,8 @@ export class Projector<Data, Access> {
       this.#progressed()
       return position
     } catch (error) {
-      // Too many changes for one commit, or a row that cannot be stored: halving finds the event that is the cause.
+      // `invalid` means too many changes for one commit, or a row that cannot be stored. The batch is then split in
+      // half, until it fits or the offending event is found.
       const isInvalid = hasCode(error, 'invalid')
       if (!isInvalid || events.length <= 1) {
         const event = isInvalid ? events[0] : handling

@@ -68,7 +68,7 @@ export async function runProjection<Data, Access>(
   await Promise.all([
     checkWriteAccess(context, [waiterKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
     source.log.extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS }).catch((error: unknown) => {
-      // The projector reports any other error, and retries.
+      // Only a missing permission fails the start. The running projector reports any other error, and retries.
       if (hasCode(error, 'forbidden')) throw error
     }),
   ])

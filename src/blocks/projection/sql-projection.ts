@@ -92,7 +92,8 @@ export class SqlProjection<Data> {
     const untilMs = clock.monotonicMs() + waitMs
     for (let poll = 0; ; poll++) {
       if (signal?.aborted) throw aborted(signal)
-      // A newer version may have gone live, in which case this version no longer advances.
+      // Check the live version's progress too: a newer version of the projection may have gone live, and this one then
+      // no longer advances.
       const live = await this.#target.live()
       if (live !== undefined && live >= this.#options.version) {
         const { position = [] } = await this.#target.checkpoint(live)

@@ -51,7 +51,8 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return this.#database.transaction(async (sql) => {
       const rowKey = [this.#name, version]
       if (after.token === undefined) {
-        // A concurrent transaction blocks on this insert, and then finds that the version already exists.
+        // The first batch inserts this version's checkpoint row. A concurrent transaction blocks on the insert, and
+        // then finds that the row already exists.
         const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
         if ((await sql.query(statement, rowKey)).rows.length === 0) return false
         await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
@@ -119,7 +120,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   async #ensureTable(): Promise<void> {
     if (this.#hasTable) return
     await this.#database.transaction(async (sql) => {
-      // Concurrent `create table if not exists` statements can conflict.
+      // Take an advisory lock first, because concurrent `create table if not exists` statements can conflict.
       await sql.query('select pg_advisory_xact_lock(hashtextextended($1, 0))', [TABLE])
       const columns =
         'name text, version int, position text not null, is_live boolean not null, primary key (name, version)'

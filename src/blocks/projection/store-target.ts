@@ -90,7 +90,8 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       )
       return true
     } catch (error) {
-      // Both a lost leadership and a changed checkpoint are reported as `lease-lost`.
+      // The transaction throws `lease-lost` both for a lost leadership and for a changed checkpoint. Either way, the
+      // batch was not applied.
       if (hasCode(error, 'lease-lost')) return false
       throw error
     }
@@ -123,7 +124,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   }
 
   probeKeys(version: number): readonly Uint8Array[] {
-    // Versions start at 1, and the byte 0xff occurs in no UTF-8 string.
+    // Neither key can ever exist: projection versions start at 1, and the byte 0xff occurs in no UTF-8 string.
     const unusedRow = concatBytes([keyspacePrefix(this.keyspace(version).name), Uint8Array.of(0xff)])
     return [checkpointKey(this.#name, 0), unusedRow]
   }

@@ -6,8 +6,8 @@ import { parseRow } from '../core/rows/parse-row.ts'
 import { PROJECTIONS } from './checkpoint-rows.ts'
 
 /**
- * Why a version of a projection cannot continue. The row counts only until the checkpoint moves, so recovery need not
- * delete it.
+ * The stored reason why a version of a projection cannot continue. It is ignored once the checkpoint has advanced, so
+ * it need not be deleted after recovery.
  */
 export interface Stuck {
   readonly topic: string

@@ -10,7 +10,10 @@ import { afterMicrotasks } from '../core/scheduling.ts'
 import { Snooze } from './job-failures.ts'
 import type { AttemptControl, Job, WorkOptions } from './job-handler.ts'
 
-/** `tx.confirm` of a batch has to fit into one commit, together with a few writes of the application. */
+/**
+ * Maximum number of operations for `tx.confirm` of one batch of jobs. They must fit into one commit, together with a
+ * few writes of the application.
+ */
 const CONFIRM_OPERATIONS_MAX = limits.commitOperationsMax - 8
 const SIZE_MAX = CONFIRM_OPERATIONS_MAX / 2
 
@@ -41,7 +44,10 @@ interface Batch<Data, Result> {
   readonly key: string | undefined
   readonly members: Member<Data, Result>[]
   operations: number
-  /** Whether it starts as soon as fewer than `concurrency` batches are running. */
+  /**
+   * Whether the batch has stopped waiting for more jobs, and starts as soon as fewer than `concurrency` batches are
+   * running.
+   */
   isReady: boolean
   timer?: { cancel(): void }
 }
@@ -53,9 +59,12 @@ export class BatchCollector<Data, Result> {
   readonly #options: { readonly size: number; readonly waitMs: number; readonly concurrency: number }
   /** The batches that have not started, the oldest first. */
   readonly #batches = new Set<Batch<Data, Result>>()
-  /** The batch that takes further jobs, for each key. */
+  /** For each job key, the batch that still accepts more jobs. */
   readonly #open = new Map<string | undefined, Batch<Data, Result>>()
-  /** A batch of one key cannot grow beyond the key's concurrency limit, so it does not wait for more. */
+  /**
+   * The size at which a batch of jobs with a key is full. It cannot exceed the per-key concurrency limit, so such a
+   * batch does not wait for more.
+   */
   readonly #keyedSize: number
   #running = 0
   #isFlushing = false
@@ -78,7 +87,10 @@ export class BatchCollector<Data, Result> {
     this.#keyedSize = Math.min(size, perKeyConcurrency)
   }
 
-  /** Settles with the outcome of this job. A retry runs alone, so that one bad job cannot fail the others again. */
+  /**
+   * Adds a job to a batch, and returns a promise of that job's outcome. A retried job runs in a batch of its own, so
+   * that one bad job cannot fail the others again.
+   */
   add(job: Job<Data>, control: AttemptControl): Promise<Result> {
     const operations = confirmationOf(job, this.#context.store).operations.length
     const open = control.isRetry ? undefined : this.#open.get(job.key)
@@ -136,7 +148,10 @@ export class BatchCollector<Data, Result> {
     }
   }
 
-  /** Never rejects. Resolves when the handler has ended, or when all its jobs have timed out or were cancelled. */
+  /**
+   * Runs the handler for one batch. Resolves when the handler has ended, or when all its jobs have timed out or were
+   * cancelled. Never rejects.
+   */
   async #run(all: readonly Member<Data, Result>[]): Promise<void> {
     for (const { job, outcome } of all) if (job.signal.aborted) outcome.reject(job.signal.reason)
     const members = all.filter(({ job }) => !job.signal.aborted)
@@ -164,8 +179,9 @@ export class BatchCollector<Data, Result> {
   }
 
   /**
-   * A handler may fail because one of its jobs was cancelled: that aborts the job's signal, and the store refuses to
-   * confirm the batch. Returns for each job whether it is one of the others, which run again without using an attempt.
+   * Returns for each job of a failed batch whether it runs again without using an attempt. That applies if the handler
+   * failed because another job of the batch was cancelled, which aborts that job's signal and makes the store refuse to
+   * confirm the batch.
    */
   async #sparedBy(error: unknown, members: readonly Member<Data, Result>[]): Promise<boolean[]> {
     const { store } = this.#context
@@ -173,7 +189,8 @@ export class BatchCollector<Data, Result> {
     const hasCancelled = jobs.some(({ signal }) => hasCode(signal.reason, 'job-cancelled'))
     if (!hasCancelled && !hasCode(error, 'lease-lost')) return []
     const comparisons = comparisonsOf(jobs, store)
-    // If the claims cannot be checked, the handler's error stands, and is reported for each job.
+    // An empty commit checks which jobs are still claimed. If that check fails, the handler's error is reported for
+    // every job.
     const result = await store.commit({ comparisons, operations: [] }).catch(() => undefined)
     if (result === undefined || result.committed) return []
     return comparisons.map(({ version }, at) => result.found[at] === version)

@@ -1,7 +1,10 @@
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 
-/** Counts values only, and is low enough to leave room for the keys. */
+/**
+ * Maximum total size of the values in one commit of jobs. Keys are not counted, so it is low enough to leave room for
+ * them.
+ */
 const COMMIT_BYTES_MAX = 1_500_000
 
 /**

@@ -46,10 +46,13 @@ export interface DeadLetterOptions extends CallOptions {
 }
 
 const listNames: Names<DeadLetterOptions> = { after: true, limit: true, ...callNames }
-/** A page ends at whichever of these it reaches first. */
+/** Maximum number of dead letters read per page. A page also ends when it reaches `PAGE_BYTES`. */
 const PAGE_ROWS = 256
 const PAGE_BYTES = 4_000_000
-/** Pages start at this size and double, because many callers stop after a few dead letters. */
+/**
+ * The size of the first page of dead letters. It is small, and later pages double, because many callers stop after a
+ * few.
+ */
 const FIRST_PAGE_ROWS = 4
 
 type Action = 'replay' | 'discard'
@@ -147,7 +150,7 @@ export async function resolveDeadLetters(
         count += batch.length
         left = left.slice(batch.length)
       } else {
-        // Another caller has replayed or discarded some of them.
+        // Another caller has replayed or discarded some dead letters of this batch. Drop those, and retry the rest.
         left = left.filter(
           ({ comparison }, at) => at >= batch.length || result.found[at] === comparison.version,
         )
@@ -158,9 +161,9 @@ export async function resolveDeadLetters(
 }
 
 /**
- * Reads each page completely before it yields it, so no snapshot stays open while the caller works. The scan only moves
- * forward, and ends at the row that was last when it began. So it ends even while jobs keep failing, and a replayed job
- * that fails again is not visited twice.
+ * Yields the dead-letter rows in pages. Each page is read completely first, so no snapshot stays open while the caller
+ * works. The scan only moves forward, and ends at the row that was last when it began. So it ends even while jobs keep
+ * failing, and a replayed job that fails again is not visited twice.
  */
 async function* pagesOf(
   { store }: BlockContext,
@@ -238,7 +241,7 @@ function changeOf(
   return { comparison, operations: [remove, ...enqueue(queue, job), putLocator(queue, job), ...outcome] }
 }
 
-/** Returns false if the row has changed. */
+/** Enqueues a dead-lettered job again. Returns false if its row has changed since it was read. */
 export async function replayDeadLetter(
   context: BlockContext,
   queue: string,

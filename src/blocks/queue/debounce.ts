@@ -12,16 +12,22 @@ import { type JobContent, rowKey, type StoredJob } from './job-rows.ts'
 
 const KEY_CHARACTERS_MAX = 256
 const DEFAULT_MAX_FACTOR = 10
-/** A job checks whether its predecessor has ended after a tenth of the time that it has waited, within these bounds. */
+/**
+ * Bounds on how often a debounced job checks whether the previous job of its debounce key has ended. Within them, the
+ * interval is a tenth of the time that it has waited so far.
+ */
 const PREDECESSOR_POLL_MS = { min: 250, max: 30_000 } as const
 
-/** Merges a burst of adds into one job. After the last add, a job always starts with that add's data. */
+/** Merges a burst of `queue.add` calls into one job. After the last call, a job always starts with that call's data. */
 export interface Debounce {
   /** Adds with the same key are merged, and their jobs never run at the same time. */
   readonly key: string
-  /** The job starts once there was no add for this long. */
+  /** The job starts once no `add` with this debounce key has happened for this long. */
   readonly delayMs: number
-  /** It starts at most this long after the first add (default 10 times `delayMs`). Equal values make a throttle. */
+  /**
+   * The job starts at most this long after the first `add` (default 10 times `delayMs`). Setting it equal to `delayMs`
+   * throttles instead of debouncing.
+   */
   readonly delayMsMax?: number | undefined
 }
 
@@ -66,7 +72,10 @@ function splitLine({ value }: Stored): { readonly line: string; readonly data: U
   return value && { line: text(value.subarray(0, end)), data: value.subarray(end! + 1) }
 }
 
-/** The writes of a debounced add: `always`, and `create` together with the job if `unused` holds. */
+/**
+ * Builds the writes of a debounced `add`. `always` stores the latest data and is always applied. `create` is applied
+ * together with the new job, and only if the comparison `unused` shows that no job of this debounce key is waiting.
+ */
 export function debounceWrites(
   queue: string,
   { id, dueAt, data }: JobContent,
@@ -80,7 +89,10 @@ export function debounceWrites(
   }
 }
 
-/** Merges the add into the job that has not started, or else creates one. Returns the id of that job. */
+/**
+ * Performs a debounced `add`: merges it into the waiting job of its debounce key, or creates a job if there is none.
+ * Returns the id of that job.
+ */
 export async function addDebounced(
   context: BlockContext,
   queue: string,
@@ -96,8 +108,8 @@ export async function addDebounced(
   const { key } = job.unused
   for (;;) {
     const { value, version } = await store.get(key, options)
-    // Check that the job still exists. A worker of an earlier release ends a job without deleting the `next` row, and
-    // every later add would then be merged into a job that never runs.
+    // Merge only if the waiting job still exists. A worker of an older Dure version ends a job without deleting the
+    // `next` row that names it, and every later add would then be merged into a job that never runs.
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
     const operations = merges ? [job.always] : [job.always, ...job.operations]
@@ -109,12 +121,17 @@ export async function addDebounced(
 /** A debounced job as it stands now, with the latest data and due time. */
 export interface DebouncedJob<Job> {
   readonly job: Job
-  /** Holds until a job of the debounce key starts or ends. */
+  /** A comparison that fails once a job of this debounce key starts or ends. */
   readonly running: Comparison
-  /** Holds until a job of the debounce key is created, starts, or is cancelled before it has started. */
+  /**
+   * A comparison that fails once a job of this debounce key is created, starts, or is cancelled before it has started.
+   */
   readonly next: Comparison
   readonly hasPredecessor: boolean
-  /** The `data` row, unless the job has its final data. */
+  /**
+   * A comparison of the `data` row, which holds the data of the latest `add`. Undefined once the job has taken its
+   * final data.
+   */
   readonly latest: Comparison | undefined
 }
 
@@ -130,7 +147,8 @@ export async function readDebounced<Job extends StoredJob>(
   const [latest, started] = rows.slice(0, 2).map(splitLine)
   const isStarted = started?.line === job.id
   const hasFinalData = isStarted && started.data.length > 0
-  // The `data` row is needed by a successor, and by a predecessor that is starting and has yet to read it.
+  // Whether another job of this debounce key still needs the `data` row: the next job, or the previous one if it is
+  // starting and has yet to read that row.
   const sharesData = isStarted ? rows[2]!.exists : started?.data.length === 0
   return {
     job: {
@@ -151,10 +169,12 @@ export async function readDebounced<Job extends StoredJob>(
 }
 
 /**
- * Starts a claimed job: from now on, adds create a successor. Returns the job with the latest data, the time until which
- * it has to wait, or undefined if the claim was lost. It can be repeated after any error.
+ * Starts a claimed debounced job: from now on, adds with its debounce key create a new job. Returns the job with the
+ * latest data, the time until which it has to wait, or undefined if the claim was lost. It can be repeated after any
+ * error.
  *
- * The data is read only after the `next` row is deleted. Comparing it instead would never succeed under constant adds.
+ * The data is read only after the `next` row (which names the waiting job) is deleted. A commit that compared the data
+ * instead would never succeed under constant adds.
  */
 export async function startDebounced<Job extends StoredJob>(
   context: BlockContext,

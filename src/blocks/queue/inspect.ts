@@ -52,11 +52,17 @@ const QUEUES: KeyRange = { from: utf8('+queue\0a'), to: utf8('+queue\0{') }
 const LAST_ROW_KIND = 'used'
 /** After this many rows of a kind that is not counted, the scan seeks past the rest of that kind. */
 const SEEK_AFTER_ROWS = 20
-/** Kept small, because the rest of a page is wasted when the scan seeks or the caller stops. */
+/**
+ * Rows read per page when counting jobs. It is small because the rest of a page is wasted when the scan skips ahead or
+ * the caller stops.
+ */
 const PAGE_ROWS = 256
 const SCANNED_ROWS_MAX = 2_000
 
-/** Counts the queues in name order. Small queues share a page, so a hundred of them cost little more than one. */
+/**
+ * Counts the jobs of each queue, in name order. One read covers several small queues, so a hundred of them cost little
+ * more than one.
+ */
 export async function* countQueues(
   { store, runtime }: BlockContext,
   { limit, after, only, pageSize = PAGE_ROWS, ...readOptions }: CountOptions,
@@ -114,7 +120,7 @@ export async function* queueNames(
   options?: ReadOptions,
   after?: string,
 ): AsyncGenerator<string> {
-  // The internal queues of sagas begin with `+`.
+  // Skip the internal queues of sagas, whose names begin with `+`.
   for await (const name of listNames(store, '+queue\0', options, after)) if (!name.startsWith('+')) yield name
 }
 
@@ -135,7 +141,10 @@ export async function readPerKey(
   return concurrency === undefined && perSecond === undefined ? undefined : { concurrency, perSecond }
 }
 
-/** Reads the jobs of a queue whose options this process does not know, with bounded work per job. */
+/**
+ * Creates a `QueueReader` for a queue whose options this process does not know. It limits how many rows are scanned to
+ * find one job.
+ */
 const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
   context,
   queue,
@@ -151,7 +160,10 @@ export const listJobPage = (
   options: JobPageOptions,
 ): Promise<JobPage> => readJobPage(readerOf(context, queue), options)
 
-/** Like `queue.get(id)`, but with the bounds of `readerOf`. */
+/**
+ * Returns a handle to a job, like `queue.get(id)`, but without the queue's options, and with a limit on the rows
+ * scanned to find it.
+ */
 export const jobHandleOf = (context: BlockContext, queue: string, id: string): JobHandle =>
   new JobHandle(
     {
@@ -175,12 +187,15 @@ export async function readJob(
 
 interface SampleLimits {
   readonly queuesMax: number
-  /** Shared by all queues. */
+  /** Maximum number of rows to scan, for all queues together. */
   readonly rowsMax: number
   readonly perQueue: { readonly limit: number; readonly bytesMax: number }
 }
 
-/** Counts the head of each queue. It needs six reads per queue, but unlike `countQueues` its total cost is bounded. */
+/**
+ * Counts the first jobs of each queue, up to a limit. It needs six reads per queue, but unlike `countQueues` its total
+ * cost is bounded.
+ */
 export async function sampleQueues(
   context: BlockContext,
   { queuesMax, rowsMax, perQueue }: SampleLimits,
@@ -203,7 +218,9 @@ export async function sampleQueues(
 
 const ACTIVITY_KEYS = 10
 
-/** The attempts of the last hour, and the keys with the largest backlog. Its cost is bounded. */
+/**
+ * Reads a queue's attempt statistics for the last hour, and the job keys with the largest backlog. Its cost is bounded.
+ */
 export async function readActivity(
   context: BlockContext,
   queue: string,

@@ -7,22 +7,34 @@ import { decodeOutcome, RESULT_LOST_WITH_WORKER } from './job-outcome.ts'
 import { DATA_BYTES_MAX, rowKey } from './job-rows.ts'
 import type { JobOptions, NewJob } from './new-jobs.ts'
 
-// A job with a `callback` leaves its outcome in a row of that name, which does not expire. Its reader deletes the row.
+// Job callbacks deliver the outcome of a job to the saga that added it. A job with a `callback` name leaves its outcome
+// in a row of that name, which does not expire. The saga deletes the row after reading it.
 
-/** The rows of a page can be deleted in one commit, with room for a few more operations. */
+/**
+ * Maximum number of callback rows per page, so that they can be deleted in one commit, with room for a few more
+ * operations.
+ */
 const PAGE_ROWS = 120
-/** The outcomes of a page fit into one value, with room for their messages. */
+/**
+ * Maximum size of a page of job outcomes, so that they fit into one stored value together with the saga messages that
+ * carry them.
+ */
 const PAGE_BYTES = DATA_BYTES_MAX / 2
 
 /** The internal interface through which transactions and sagas use a queue. */
 export interface JobSource<Data = unknown> extends Participant<Data, JobOptions | undefined> {
-  /** Validates a job and builds its rows. It captures `data` before it returns. */
+  /**
+   * Validates a job and builds its rows. `data` is read before this returns, so the caller may mutate it afterwards.
+   */
   create(data: Data, options: JobOptions, callback?: string): Promise<NewJob>
-  /** `queue` is where the job was added, which new code may no longer use. */
+  /**
+   * Cancels a job. `queue` names the queue to which it was added, which may differ from this one after the
+   * application's code has changed.
+   */
   cancel(queue: string, id: string, reason: string): Promise<unknown>
 }
 
-/** The final outcome of a job with a callback. */
+/** The final outcome of a job, as stored for the saga that waits for it. */
 export interface Callback {
   readonly key: Uint8Array
   readonly callback: string
@@ -32,7 +44,10 @@ export interface Callback {
 export const callbackRange = (queue: string, prefix: string): KeyRange =>
   prefixRange(rowKey(queue, 'callback', prefix))
 
-/** Reads callbacks in pages. It leaves out those of confirmed jobs whose handlers still run, and sets `hasPending`. */
+/**
+ * Reads, in pages, the job outcomes that are stored for a saga. It leaves out jobs that `tx.confirm` has completed
+ * while their handlers still run, and then sets `hasPending`.
+ */
 export async function* readCallbacks(
   store: KeyValueStore,
   queue: string,
@@ -75,11 +90,12 @@ async function finalOf(
   try {
     outcome = decodeOutcome(queue, JSON.stringify(callback), value)
   } catch (error) {
-    // The reader sees a malformed row as a failed job.
+    // Report a malformed outcome row as a failed job.
     outcome = { error: errorText(error) }
   }
   if (outcome.pending === undefined) return { key, callback, outcome }
-  // The row is read again after the session, because a worker stores the result before it closes its session.
+  // The result is lost only if the worker's session is gone and the row is still unchanged after that. The order
+  // matters, because a worker stores the result before it closes its session.
   if ((await isAlive(outcome.pending.session)) || (await store.get(key)).version !== version) return undefined
   return { key, callback, outcome: { lost: RESULT_LOST_WITH_WORKER } }
 }

@@ -9,11 +9,17 @@ import { countThatFits } from './commit-size.ts'
 
 const COMMITS_IN_FLIGHT_MAX = 16
 
-/** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
+/**
+ * The result of storing a job's outcome. `refused`: it was not written, for example because the claim was lost.
+ * `unknown`: a commit got no response, and may have written it.
+ */
 type WriteOutcome = 'written' | 'refused' | 'unknown'
 
 interface Completion {
-  /** The job's row at the version of the claim. Absent for the result of a job that is already confirmed. */
+  /**
+   * A comparison that holds while this worker's claim on the job is valid. Absent when only the result is stored, for a
+   * job that `tx.confirm` has already completed.
+   */
   readonly claimed?: Comparison
   readonly lease: Lease
   readonly operations: readonly Operation[]
@@ -22,8 +28,8 @@ interface Completion {
 }
 
 /**
- * Stores the outcomes of jobs in batches. Those of one tick are sent together, just before the worker's next claim, so
- * that the store makes both durable in one write.
+ * Stores the outcomes of jobs in batches. Those of one event-loop tick are sent together, just before the worker's next
+ * claim, so that the store makes both durable in one disk write.
  */
 export class JobCompleter {
   readonly #context: BlockContext
@@ -45,7 +51,8 @@ export class JobCompleter {
   }
 
   /**
-   * Reads a value that the outcome depends on, retrying while the lease is valid. Returns undefined if the read fails.
+   * Reads a value that is needed to store a job's outcome, retrying while the lease is valid. Returns undefined if the
+   * read fails.
    */
   read<Value>(lease: Lease, read: () => Promise<Value>): Promise<Value | undefined> {
     return this.#task.retry(lease.signal, read).catch((error: unknown) => {
@@ -103,7 +110,8 @@ export class JobCompleter {
       if (hasCode(error, 'closed')) return abandon(batch, batch)
       for (const completion of batch) completion.mayBeWritten = true
       await pause(this.#context.runtime, this.#task.failed(error), batch[0]!.lease.signal)
-      // Once the lease has ended, other workers can claim the job, whether or not this commit succeeded.
+      // Stop retrying the outcomes whose lease has ended: other workers can then claim those jobs, whether or not this
+      // commit succeeded.
       return abandon(
         batch,
         batch.filter(({ lease }) => lease.signal.aborted),
@@ -112,7 +120,10 @@ export class JobCompleter {
   }
 }
 
-/** Resolves the abandoned completions, and returns the rest of the batch. */
+/**
+ * Gives up on storing the `abandoned` job outcomes, resolves them as `unknown` or `refused`, and returns the rest of
+ * the batch.
+ */
 function abandon(batch: readonly Completion[], abandoned: readonly Completion[]): readonly Completion[] {
   for (const { resolve, mayBeWritten } of abandoned) resolve(mayBeWritten ? 'unknown' : 'refused')
   return batch.filter((completion) => !abandoned.includes(completion))

@@ -19,14 +19,17 @@ export interface JobCounts {
 /** The kinds of rows that are counted. */
 export const COUNTED_KINDS = ['dead', 'group', 'job', 'run'] as const
 
-/** Limits that apply separately to the scan of each kind. */
+/** Limits for counting jobs. They apply separately to each kind of row that is scanned. */
 interface ScanLimits {
   /** Maximum number of jobs or dead letters. */
   readonly limit?: number
   readonly bytesMax?: number
 }
 
-/** How many rows a scan for `jobs` jobs may read. Beside its jobs, a key has a row for its state and one for each slot. */
+/**
+ * Returns how many rows to scan to count `jobs` jobs. Jobs with a key (`group` rows) need more, because each key also
+ * has a row for its state and one for each concurrency slot.
+ */
 export const rowsFor = (kind: string, jobs: number): number => (kind === 'group' ? 3 * jobs : jobs)
 
 /** Counts the jobs of a queue. With limits, it counts only the first ones, and may miss or repeat a job that changes its state. */
@@ -72,7 +75,8 @@ async function tallyUnfinished(
     else if (kind === 'group' || kind === 'job') await tally.add(row)
   }
   if (claims.size === 0) return
-  // The labels show which claims belong to dead workers. A claim that has ended since the snapshot counts as running.
+  // Read the holder of each claimed job, because a job whose worker is dead does not count as running. A job whose
+  // claim has ended since the snapshot does.
   for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
     if (claims.delete(text(row.key))) await tally.add(row)
   tally.counts.running += claims.size
@@ -93,7 +97,10 @@ export class JobTally {
     this.#options = options
   }
 
-  /** `row` is of a counted kind. Only the label of its value is needed. Returns whether it is a job or a dead letter. */
+  /**
+   * Counts one row, which must be of one of the `COUNTED_KINDS`; only the start of its value, which names a claim's
+   * holder, is needed. Returns whether the row is a job or a dead letter.
+   */
   async add(row: StoredRow): Promise<boolean> {
     const { counts } = this
     const kind = kindOf(row.key)
@@ -102,7 +109,8 @@ export class JobTally {
       return true
     }
     const position = positionOf(row.key)
-    // The state and the slots of a key are not jobs. Any other malformed row waits for a worker, which dead-letters it.
+    // A `group` row without a queue position holds a job key's state or concurrency slot, and is not a job. Any other
+    // such row is malformed, and counts as a job until a worker dead-letters it.
     if (position === undefined && kind === 'group') return false
     const dueAt = position?.dueAt ?? this.#nowMs
     if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) counts.running++

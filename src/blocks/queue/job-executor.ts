@@ -34,8 +34,8 @@ import { needsPreparation, prepareJob, refuseIfExhausted } from './prepare-job.t
 import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
- * The commit that confirms a batch has no room for the progress of its jobs, which is stored with their results instead.
- * If the worker dies in between, the reports expire after this time.
+ * How long the progress reports of jobs that run in a batch are kept if their worker dies after `tx.confirm`. That
+ * commit has no room for their progress, which is stored later with their results.
  */
 const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
 
@@ -45,7 +45,7 @@ interface Dependencies<Data, Result> {
   readonly where: string
   readonly background: BackgroundTask
   readonly breaker: CircuitBreaker
-  /** Called when the breaker has opened, with the error that opened it, or has closed. */
+  /** Called when the circuit breaker opens, with the error that opened it, and without an argument when it closes. */
   readonly onBreakerChange: (error?: unknown) => void
   /** Called with the operations that end the attempt of a job with a key, once they are stored. */
   readonly onKeyReleased: (operations: readonly Operation[]) => void
@@ -90,7 +90,10 @@ export class JobExecutor<Data, Result> {
     this.#preparing = new BackgroundTask(context, { ...reporting, action: 'prepare jobs for their handler' })
   }
 
-  /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */
+  /**
+   * Runs one attempt of a claimed job, and stores its outcome. `freeSlot` is called once the handler has ended, before
+   * the outcome is stored. Never rejects.
+   */
   async execute(found: ClaimedJob, freeSlot: () => void): Promise<void> {
     const { task, where } = this.#dependencies
     const prepared =
@@ -158,7 +161,10 @@ export class JobExecutor<Data, Result> {
     if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome)
   }
 
-  /** An attempt that was snoozed, cancelled or released is neither done nor failed. */
+  /**
+   * Records the attempt in the queue's statistics. One that was snoozed, cancelled or released at shutdown is not
+   * counted as done or failed.
+   */
   #count({ claimed, isConfirmed, ended }: Attempt, outcome: Outcome, startedAtMs: number): void {
     const isFailed = 'error' in outcome && !isConfirmed
     if (isFailed && (ended !== undefined || outcome.error instanceof Snooze)) return
@@ -183,7 +189,8 @@ export class JobExecutor<Data, Result> {
       },
       confirmed: () => (attempt.isConfirmed = true),
     })
-    // A saga may keep running after its job handler has returned, so its claim keeps the signal of the lease.
+    // Give an application's job the signal of this attempt. A saga's claim keeps the signal of the lease instead,
+    // because a saga may keep running after its job handler has returned.
     if (keepsResults)
       Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
     const report = (progress: unknown): Promise<void> => {
@@ -204,8 +211,8 @@ export class JobExecutor<Data, Result> {
   }
 
   /**
-   * Returns the writes that end a failed attempt, false if the job is already confirmed, or undefined if it was
-   * cancelled.
+   * Returns the writes that end a failed attempt. Returns false if the handler has already completed the job with
+   * `tx.confirm`, or undefined if the job was cancelled.
    */
   async #afterError(
     attempt: Attempt,
@@ -252,8 +259,8 @@ export class JobExecutor<Data, Result> {
   }
 
   /**
-   * Stores the outcome. Returns false if the handler turns out to have confirmed the job without this worker knowing:
-   * inside an SQL transaction, or in a commit whose response was lost.
+   * Stores the outcome of an attempt. Returns false if the handler turns out to have completed the job with
+   * `tx.confirm` without this worker knowing: inside an SQL transaction, or in a commit whose response was lost.
    */
   async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
     const { task, where, onKeyReleased } = this.#dependencies
@@ -273,7 +280,10 @@ export class JobExecutor<Data, Result> {
     return true
   }
 
-  /** `tx.confirm` has ended the job and marked its result as pending. This stores the result. */
+  /**
+   * Stores the handler's result for a job that `tx.confirm` has already completed, whose result was marked as pending
+   * until now.
+   */
   async #completeConfirmed(claimed: ClaimedJob, outcome: Outcome): Promise<void> {
     if ('error' in outcome)
       this.#failures.report(

@@ -12,10 +12,13 @@ import { reschedule } from './job-moves.ts'
 import { completionOperations, failureOf, type Outcomes } from './job-outcome.ts'
 import type { FailedAttempt, StoredJob } from './job-rows.ts'
 
-/** A job keeps its first failure and its latest ones. */
+/** Maximum number of failed attempts recorded with a job: its first one and its latest ones. */
 const FAILURES_MAX = 10
 const FAILURE_CHARACTERS_MAX = 300
-/** An error may quote binary data, whose JSON escapes would not fit into a row beside the largest job data. */
+/**
+ * The JSON-encoded bytes allowed per character of a stored error's length limit. An error may quote binary data, whose
+ * JSON escapes would not fit into a row beside the largest job data.
+ */
 const BYTES_PER_CHARACTER_MAX = 3
 const ERROR_CHARACTERS_MAX = 2_000
 
@@ -42,7 +45,7 @@ interface Dependencies {
   readonly outcomes: Outcomes
   readonly policy: Pick<FailurePolicy<never>, 'decide'>
   readonly breaker: CircuitBreaker
-  /** Called when the breaker has opened, with the error that opened it. */
+  /** Called when the circuit breaker has opened, with the error that opened it. */
   readonly onBreakerChange: (error?: unknown) => void
   readonly onTrouble: OnTrouble | undefined
 }
@@ -57,7 +60,7 @@ export class JobFailures {
     this.#dependencies = dependencies
   }
 
-  /** `claimed` counts the attempt that has failed. */
+  /** Returns the writes that end a failed attempt. The attempt count in `claimed` already includes that attempt. */
   completionOf(claimed: StoredJob, error: unknown, requested: FailureAction): Completion {
     const { where, outcomes, policy } = this.#dependencies
     const { runtime } = this.#context

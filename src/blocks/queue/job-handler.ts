@@ -33,7 +33,7 @@ export interface WorkOptions<Data = unknown> {
   readonly backoffMs?: BackoffMs | undefined
   /**
    * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, the attempt fails with
-   * `timeout`, and its slot is free. The store refuses a later `tx.confirm`.
+   * `timeout`, and its concurrency slot is freed. The store refuses a later `tx.confirm`.
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -70,11 +70,11 @@ export interface Task<Data, Result> {
   readonly run: (job: Job<Data>, control: AttemptControl) => Result | Promise<Result>
 }
 
-/** The details and controls of an attempt that a task receives in addition to the job. */
+/** Details and controls of the current attempt, which `run` receives in addition to the job. */
 export interface AttemptControl {
   /** The `traceparent` of the span that added the job. */
   readonly trace: string | undefined
   readonly isRetry: boolean
-  /** Starts the worker's `timeoutMs`. */
+  /** Starts the timer that interrupts this attempt after the worker's `timeoutMs`. */
   startTimeout(): void
 }

@@ -29,8 +29,8 @@ export function nextMoment(runtime: BlockRuntime): Moment {
 const digits = (value: number, length: number): string => value.toString(36).padStart(length, '0')
 
 /**
- * Generates an id that contains the job's first position, and the hash of its key if it has one. A job can so be found
- * by its id without an index row.
+ * Generates a job id that contains the job's initial position in the queue, and the hash of its key if it has one. The
+ * job can therefore be found by its id without an index row.
  */
 export function newJobId(
   { random }: BlockRuntime,
@@ -54,5 +54,5 @@ export function locationInId(id: string): Location | undefined {
   return { id, dueAt: dueAt!, order, priority: rank! - PRIORITY_MAX, hash: found[4] }
 }
 
-/** Whether an earlier release may have generated this id: 52 random bits in base 36. */
+/** Whether an older Dure version may have generated this job id. Those ids are 52 random bits in base 36. */
 export const isEarlierJobId = (id: string): boolean => /^[\da-z]{7,11}$/.test(id)

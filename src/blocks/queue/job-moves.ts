@@ -28,9 +28,10 @@ import {
   turnKey,
 } from './keys/group-rows.ts'
 
-// The operations that move a job between its rows. None of them needs a read, so they also work in staged transactions.
+// Builders of the operations that move a job from one state's row to another's. None of them needs a read, so they also
+// work in transactions that can only buffer writes.
 
-/** Writes a job as waiting or delayed. The first operation writes its row. */
+/** Returns the operations that store a job as waiting or delayed. The first one writes the job's row. */
 export function enqueue(queue: string, job: JobContent): Operation[] {
   const value = encodeJob(job, job.data)
   if (job.group === undefined) return [{ kind: 'put', key: jobKey(queue, job), value }]
@@ -40,14 +41,17 @@ export function enqueue(queue: string, job: JobContent): Operation[] {
   return [put, isDue(job, 0) ? putNotice(queue, hash) : putTurn(queue, turnFor(hash, job), true)]
 }
 
-/** Moves a job to another due time. It keeps the slot of its key. */
+/** Returns the operations that move a job to another due time. A job with a key keeps its per-key concurrency slot. */
 export function reschedule(queue: string, job: StoredJob, dueAt: number): Operation[] {
   const moved = { ...job, isMoved: true, order: 0, dueAt: Math.ceil(dueAt) }
   const operations = [...enqueue(queue, moved), putLocator(queue, moved), ...putProgress(queue, job)]
   return [{ kind: 'delete', key: job.key }, ...operations]
 }
 
-/** Stores the latest progress, which coalescing may have held back. */
+/**
+ * Returns the operation that stores a job's latest progress, if it has any. That report may not be stored yet, because
+ * frequent reports are coalesced.
+ */
 export const putProgress = (
   queue: string,
   { id, progress }: Pick<JobContent, 'id' | 'progress'>,
@@ -64,7 +68,10 @@ export const putRunning = (queue: string, job: JobContent, holder: Holder): Oper
   value: concatBytes([labelOf(holder), encodeJob(job, job.data)]),
 })
 
-/** Deletes the row of a job. If the job occupies a slot of its key, it frees the slot and gives the key another turn. */
+/**
+ * Returns the operations that delete a job's row. If the job occupies a concurrency slot of its key, they free the slot
+ * and put the key back into the round-robin order.
+ */
 export function dequeue(
   runtime: BlockRuntime,
   queue: string,
@@ -81,16 +88,23 @@ export function dequeue(
   ]
 }
 
-/** Like `dequeue`, for a job that is not running. It also removes the turn at which a delayed job would become due. */
+/**
+ * Like `dequeue`, for a job that is not running. For a delayed job with a key, it also deletes the turn row that would
+ * schedule that key at the job's due time.
+ */
 export function withdraw(runtime: BlockRuntime, queue: string, job: StoredJob): Operation[] {
   const operations = dequeue(runtime, queue, job)
   if (job.group === undefined || isDue(job, 0)) return operations
   const hash = hashOf(job.group)
-  // Another job may share this turn row. The notice makes a worker write the turn again if so.
+  // Another delayed job of this key may rely on the deleted turn (the row that schedules the key). So also write a
+  // notice, which makes a worker inspect the key and restore the turn if needed.
   return [...operations, { kind: 'delete', key: turnKey(queue, turnFor(hash, job)) }, putNotice(queue, hash)]
 }
 
-/** The rows in which a job at this position can be. `hash` is that of its key, if it has one. */
+/**
+ * Returns the keys of all rows that can hold a job with this queue position. `hash` is the hash of the job's key, if it
+ * has one.
+ */
 export const possibleKeys = (queue: string, position: Position, hash: string | undefined): Uint8Array[] => [
   runKey(queue, position),
   ...(hash === undefined
@@ -98,13 +112,19 @@ export const possibleKeys = (queue: string, position: Position, hash: string | u
     : JOB_SECTIONS.map((section) => groupJobKey(queue, hash, section, position))),
 ]
 
-/** Records the position of a job whose id does not contain it. The same row marks an idempotency key as used. */
+/**
+ * Writes a locator row, which records the queue position of a job whose id does not contain it. The same row marks an
+ * idempotency key as used.
+ */
 export function putLocator(queue: string, job: JobContent): Operation {
   const locator = { at: encodePosition(job), hash: job.group === undefined ? undefined : hashOf(job.group) }
   return { kind: 'put', key: rowKey(queue, 'used', job.id), value: utf8(JSON.stringify(locator)) }
 }
 
-/** Keeps the last operation on each key. Jobs with the same key write the same notice, but a commit may write it only once. */
+/**
+ * Keeps only the last operation on each row, because a commit may write a row only once. Jobs with the same job key all
+ * write the same notice row.
+ */
 export const withoutRepeats = (operations: readonly Operation[]): Operation[] => [
   ...new Map(operations.map((operation) => [text(operation.key), operation])).values(),
 ]

@@ -15,7 +15,10 @@ import { DATA_BYTES_MAX, type FailedAttempt, rowKey, type StoredJob } from './jo
 /** How long the outcome of a job is kept by default, without and with an idempotency key. */
 const OUTCOME_TTL_MS = 60 * 60_000
 const IDEMPOTENT_TTL_MS = 24 * 60 * 60_000
-/** No row changes when the worker of a pending result dies, so its session is polled. */
+/**
+ * How often a caller that waits for a pending result checks whether the job's worker is still alive. Polling is needed
+ * because no row of the queue changes when it dies.
+ */
 const PENDING_POLL_MS = 1_000
 
 /** The stored outcome of a job. At most one of `result`, `lost`, `error` and `pending` is set. */
@@ -28,7 +31,10 @@ interface JobOutcome {
   /** The last error of a job that failed permanently. */
   readonly error?: string
   readonly details?: ErrorDetails | undefined
-  /** Set together with `error`, so that earlier releases read such a job as failed. */
+  /**
+   * Set if the job was cancelled or expired. `error` is then set too, so that older Dure versions read the job as
+   * failed.
+   */
   readonly ended?: 'cancelled' | 'expired'
   /** The job's own fields that are kept with the outcome. A tuple saves space, because every job stores one. */
   readonly job?: readonly [
@@ -38,7 +44,9 @@ interface JobOutcome {
     key?: string | null,
     failures?: readonly FailedAttempt[] | null,
   ]
-  /** A transaction has confirmed the job, and its handler has not returned yet. */
+  /**
+   * Set while the result is not known yet: the handler has completed the job with `tx.confirm`, but has not returned.
+   */
   readonly pending?: { readonly session: string; readonly token: number }
 }
 
@@ -59,7 +67,7 @@ export const RESULT_LOST_WITH_WORKER = 'its worker stopped after tx.confirm, bef
 const ENDED = utf8('{"hasEnded":true}')
 const outcomeCodec = jsonCodec<JobOutcome>()
 
-/** Throws `invalid` for a result that cannot be stored. */
+/** Encodes a handler's result as a job outcome. Throws `invalid` for a result that cannot be stored. */
 export function resultOf(result: unknown, token?: number): EncodedOutcome {
   const value = encodeJson({ result, token })
   if (value.length <= DATA_BYTES_MAX) return value
@@ -86,7 +94,10 @@ export const expiredError = (id: string): DureError =>
 const ttlMsOf = ({ keepMs }: Outcomes, { isOnce }: CompletedJob): number =>
   Math.max(Math.ceil(keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)), limits.ttlMsMin)
 
-/** Stores the outcome of a job, or removes the pending mark if outcomes are not kept. */
+/**
+ * Returns the operation that stores a job's outcome. If the queue keeps no outcomes, it deletes the row instead, which
+ * may mark the result as pending.
+ */
 export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: EncodedOutcome): Operation {
   const { runtime, queue, keepMs } = outcomes
   const key = rowKey(queue, 'end', job.id)
@@ -95,7 +106,8 @@ export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: Encode
   const times = [addedAt, Math.ceil(runtime.clock.wallMs()), begun] as const
   const kept: JobOutcome['job'] =
     group === undefined && failures === undefined ? times : [...times, group, failures]
-  // The outcome is encoded already, so the field is spliced into its object.
+  // The outcome is already encoded as JSON, so the `job` field is spliced into those bytes instead of encoding it
+  // again.
   const head = utf8(`{"job":${JSON.stringify(kept)}${outcome.length > 2 ? ',' : ''}`)
   return { kind: 'put', key, value: concatBytes([head, outcome.subarray(1)]), ttlMs: ttlMsOf(outcomes, job) }
 }
@@ -139,7 +151,10 @@ export function endProgress(outcomes: Outcomes, job: CompletedJob): Operation[] 
   return hasRow ? [{ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) }] : []
 }
 
-/** Builds the write of `tx.confirm`. The worker replaces the pending mark when the handler has returned. */
+/**
+ * Builds the operations with which `tx.confirm` completes a job. They mark its result as pending, and the worker stores
+ * the real result when the handler has returned.
+ */
 export const confirmation = (outcomes: Outcomes, job: ClaimedJob): Operation[] =>
   completionOperations(
     { ...outcomes, keepMs: outcomes.keepMs || undefined },
@@ -147,7 +162,7 @@ export const confirmation = (outcomes: Outcomes, job: ClaimedJob): Operation[] =
     encodeJson({ pending: { session: job.session, token: job.version } }),
   )
 
-/** Whether this attempt has confirmed the job, and not yet stored a result. */
+/** Whether this attempt has completed the job with `tx.confirm`, and has not stored a result yet. */
 export async function isPending(context: BlockContext, queue: string, job: ClaimedJob): Promise<boolean> {
   return (await readOutcome(context, queue, job.id))?.pending?.token === job.version
 }
@@ -164,7 +179,8 @@ export async function awaitResult<Result>(
   let outcome: JobOutcome | undefined
   const poll = async (call: ReadOptions): Promise<JobOutcome | undefined> => {
     const before = outcome?.pending
-    // The session is read first: a worker stores the result before it closes its session.
+    // Check the worker's session before reading the outcome. A worker stores the result before it closes its session,
+    // so a result that is still pending after the session is gone is lost.
     const isGone = before !== undefined && !(await context.store.get(utf8(before.session), call)).exists
     outcome = await readOutcome(context, queue, id, call)
     if (outcome?.pending === undefined) return outcome

@@ -14,12 +14,15 @@ interface ReportingJob {
   readonly queue: string
   readonly id: string
   readonly claim: Comparison
-  /** Whether this attempt has confirmed the job. Its latest report is then stored together with its result. */
+  /**
+   * Whether this attempt has completed the job with `tx.confirm`. Its latest progress report is then stored together
+   * with its result.
+   */
   readonly isConfirmed: () => Promise<boolean>
   readonly ttlMs: number | undefined
 }
 
-/** Throws `invalid` for a value that cannot be stored. */
+/** Encodes a progress report as JSON. Throws `invalid` for a value that cannot be stored. */
 export function encodeProgress(progress: unknown): Uint8Array {
   const value = encodeJson(progress)
   if (value.length <= PROGRESS_BYTES_MAX) return value
@@ -30,8 +33,8 @@ export function encodeProgress(progress: unknown): Uint8Array {
 }
 
 /**
- * Stores the progress of one attempt. It has a row of its own, because rewriting the job's row would change its fencing
- * token. Frequent reports are coalesced.
+ * Stores the progress reports of one attempt. They go into a separate row, because rewriting the job's row would change
+ * its version, which is the fencing token. Frequent reports are coalesced.
  */
 export class ProgressWriter {
   /** The latest report. The commit that ends the attempt stores it. */
@@ -47,12 +50,13 @@ export class ProgressWriter {
     this.#job = job
   }
 
-  /** Throws `invalid` at once for a value that cannot be stored. */
+  /** Implements `job.report`. Throws `invalid` synchronously for a value that cannot be stored. */
   report(progress: unknown): Promise<void> {
     const value = encodeProgress(progress)
     if (!this.#ended.signal.aborted) this.latest = value
     const reported = this.#report(value)
-    // A handler need not await its reports. Its signal, or the next commit under its claim, reports a lost claim too.
+    // Prevent an unhandled rejection, because a handler need not await `report`. It also learns of a lost claim from
+    // its signal, or from its next commit under the claim.
     reported.catch(() => undefined)
     return reported
   }
@@ -85,7 +89,7 @@ export class ProgressWriter {
     this.#isWriting = false
   }
 
-  /** An outage of the store must not fail the job, so an error is only logged. */
+  /** Writes a progress report. An error is only logged, because an outage of the store must not fail the job. */
   async #write(value: Uint8Array): Promise<void> {
     const { queue, id, claim, isConfirmed, ttlMs } = this.#job
     const operations = [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value, ttlMs } as const]

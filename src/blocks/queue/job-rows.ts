@@ -35,11 +35,14 @@ const POSITION = /\0(\d\d)\0([\da-f]{12})([\da-f]{4})\0([^\0]*)$/
 /** The due time of a saga that waits until a message or an operator wakes it. */
 export const NEVER = 16 ** TIME_DIGITS - 1
 export const PRIORITY_MAX = 9
-/** Leaves room for the metadata within the store's limit on the size of a value. */
+/** Maximum size of a job's data. It leaves room for the metadata within the store's limit on the size of a value. */
 export const DATA_BYTES_MAX = 1_000_000
-/** The maximum size of a row's label. */
+/** Maximum size of the label that a claim puts before a row's value to name its holder. */
 export const LABEL_BYTES_MAX = 96
-/** Workers of earlier releases claim a job in place, by writing `by` into its metadata. */
+/**
+ * The bytes that identify a job claimed by a worker of an older Dure version. Such workers do not move the job's row,
+ * but write `by` into its metadata.
+ */
 export const CLAIMED_IN_PLACE: Uint8Array = utf8('"by":{')
 
 /** Identifies a claim. `session` is the key of a row that exists while the claiming process is alive. */
@@ -71,13 +74,19 @@ export interface FailedAttempt {
 export interface JobMetadata {
   readonly id: string
   readonly addedAt: number
-  /** The number of attempts that count toward the limit. A `run` row does not include the current attempt. */
+  /**
+   * The number of attempts that count toward the retry limit. In the row of a running job, it does not include the
+   * current attempt.
+   */
   readonly begun: number
-  /** The number of further attempts, which failed while the circuit breaker was open. */
+  /**
+   * The number of attempts that do not count toward the retry limit, because they failed while the circuit breaker was
+   * open.
+   */
   readonly spared?: number | undefined
   /** The time of the first failure, in milliseconds since 1970. */
   readonly failedAt?: number | undefined
-  /** Whether it has an idempotency key. */
+  /** Whether the job has an idempotency key. */
   readonly isOnce?: boolean | undefined
   readonly by?: Holder | undefined
   /** Whether the worker of the latest attempt lost its claim. */
@@ -87,17 +96,26 @@ export interface JobMetadata {
   /** The latest error, with its stack. */
   readonly details?: ErrorDetails | undefined
   readonly failures?: readonly FailedAttempt[] | undefined
-  /** The time after which it must not start its first attempt. */
+  /** The time after which the job must not start its first attempt. */
   readonly expiresAt?: number | undefined
-  /** The `keepMs` of the queue that added it, for a process that cancels it without knowing that option. */
+  /**
+   * How long to keep the job's outcome: the `keepMs` of the queue that added it. It is stored for a process that
+   * cancels the job without knowing that option.
+   */
   readonly keepMs?: number | undefined
-  /** Whether it has left the position that its id contains, so that it has a locator. */
+  /**
+   * Whether the job has moved from the queue position that its id contains, so that a separate locator row records
+   * where it is.
+   */
   readonly isMoved?: boolean | undefined
-  /** Whether an earlier attempt has reported progress. One whose claim was lost may have done so without setting this. */
+  /**
+   * Whether an earlier attempt has reported progress. An attempt that lost its claim may have reported progress without
+   * setting this.
+   */
   readonly hasProgress?: boolean | undefined
   /**
-   * Only `key` and `latestAt` (the latest allowed due time) are stored here. `debounce.ts` reads the other fields from
-   * the rows of the debounce key.
+   * The job's debounce state. Only `key` and `latestAt` (the latest allowed due time) are stored with the job.
+   * `debounce.ts` reads the other fields from the rows of the debounce key.
    */
   readonly debounce?:
     | {
@@ -105,13 +123,16 @@ export interface JobMetadata {
         readonly latestAt: number
         readonly dueAt?: number
         readonly isStarted?: boolean
-        /** Whether the `data` row exists only for this job. */
+        /**
+         * Whether the debounce key's `data` row, which holds the data of the latest add, exists only for this job, and
+         * so is deleted with it.
+         */
         readonly ownsData?: boolean
       }
     | undefined
-  /** The name of the row that gets its outcome, for the saga that waits for it (`job-callback.ts`). */
+  /** The name of the row that receives the job's outcome, for the saga that waits for it (`job-callback.ts`). */
   readonly callback?: string | undefined
-  /** The span that added it, as `traceparent`. */
+  /** The trace span that added the job, as a W3C `traceparent`. */
   readonly trace?: string | undefined
   /** The job's `key` in the public API. */
   readonly group?: string | undefined
@@ -146,13 +167,13 @@ export const kindOf = (key: Uint8Array): RowKind => text(key).split('\0', 3)[2] 
 
 export const rankOf = (priority: number): string => String(PRIORITY_MAX - priority).padStart(2, '0')
 
-/** The end of a row's key, which sorts in queue order. */
+/** Encodes a job's queue position as the last part of its row key, so that rows sort in queue order. */
 export function encodePosition({ id, priority, dueAt, order = 0 }: Position): string {
   const due = Math.ceil(dueAt).toString(16).padStart(TIME_DIGITS, '0')
   return `${rankOf(priority)}\0${due}${order.toString(16).padStart(ORDER_DIGITS, '0')}\0${id}`
 }
 
-/** Returns undefined if the key does not end with a position. */
+/** Parses the queue position at the end of a row key. Returns undefined if the key does not end with one. */
 export function positionOf(key: Uint8Array): Position | undefined {
   const found = POSITION.exec(text(key))
   if (found === null) return undefined
@@ -173,7 +194,10 @@ export const jobKey = (queue: string, position: Position): Uint8Array =>
 export const runKey = (queue: string, position: Position): Uint8Array =>
   rowKey(queue, 'run', encodePosition(position))
 
-/** A job without a delay is always due, even if the clock of the process that added it is ahead. */
+/**
+ * Whether a job may start now. A job without a delay is always due, even if the clock of the process that added it is
+ * ahead.
+ */
 export const isDue = ({ dueAt, addedAt }: Pick<JobContent, 'dueAt' | 'addedAt'>, nowMs: number): boolean =>
   dueAt <= Math.max(nowMs, addedAt)
 
@@ -207,7 +231,7 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
   return concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data])
 }
 
-/** Throws `corrupt` for a row that is not a job. */
+/** Decodes a job row. Throws `corrupt` for a row that is not a job. */
 export function decodeJob(row: StoredRow): StoredJob {
   const { key, version } = row
   const position = positionOf(key)
@@ -216,7 +240,9 @@ export function decodeJob(row: StoredRow): StoredJob {
   return { ...position, ...metadata, key, version, data }
 }
 
-/** Throws `corrupt` for a row that is not a job. */
+/**
+ * Splits a job row into its parsed metadata and its still encoded data. Throws `corrupt` for a row that is not a job.
+ */
 export function decodeMetadata<Metadata extends JobMetadata>({
   key,
   value,
@@ -245,14 +271,20 @@ export function decodeJobOrError(row: StoredRow): StoredJob | DureError {
   }
 }
 
-/** The line that a claim writes in front of the value of a row. */
+/**
+ * Builds the label that names a claim's holder: one line, which is written in front of the value of each claimed row.
+ */
 export const labelOf = ({ session, worker }: Holder): Uint8Array => utf8(`${worker} ${session}\n`)
 
-/** Splits a `run` or `taken` row into its holder and the row that was claimed. The value may be truncated after the label. */
+/**
+ * Splits a claimed row (`run` or `taken`) into the holder that its label names and the original row. The value may be
+ * truncated after the label.
+ */
 export function withoutLabel(row: StoredRow): { readonly holder: Holder; readonly row: StoredRow } {
   const end = row.value.subarray(0, LABEL_BYTES_MAX).indexOf(0x0a)
   const [worker = '', session] = end === -1 ? [] : text(row.value.subarray(0, end)).split(' ')
-  // Something other than Dure wrote the row. It counts as a claim of a session that does not exist.
+  // A row without a valid label was not written by Dure. Treat it as claimed by a session that does not exist, like the
+  // claim of a dead worker.
   if (!session?.startsWith('+session\0')) return { holder: { worker, session: '+session\0none' }, row }
   return { holder: { worker, session }, row: { ...row, value: row.value.subarray(end + 1) } }
 }

@@ -28,7 +28,10 @@ export interface JobOptions {
   readonly runAt?: Date | number
   /** Drops the job if its first attempt has not started this long after it became due. */
   readonly expiresInMs?: number
-  /** Merges this add with others of the same key and debounce key. All callers get the id and the result of the job that covers them. */
+  /**
+   * Merges this call of `add` with others that have the same job key and debounce key into one job. All callers get the
+   * id and the result of that job.
+   */
   readonly debounce?: Debounce
   /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
   readonly priority?: number
@@ -58,9 +61,15 @@ export interface NewJob {
   readonly id: string
   /** The operations that add the job. The first one writes the job's row. */
   readonly operations: readonly Operation[]
-  /** Holds if no other job has the same idempotency key, and none that has yet to start has the same debounce key. */
+  /**
+   * A comparison that holds if the job is not a duplicate: no other job has the same idempotency key, and none that has
+   * yet to start has the same debounce key.
+   */
   readonly unused: Comparison | undefined
-  /** For a debounced add: written whether or not `unused` holds. */
+  /**
+   * For a debounced add: the operation that stores the latest data. It is applied even if the add is merged into an
+   * existing job.
+   */
   readonly always?: Operation
   /** The job as it will be stored. */
   readonly stored: JobContent
@@ -113,7 +122,8 @@ export function newJob(
       latestAt: addedAt + debounce.delayMsMax,
     },
   }
-  // The data of a debounced job is in a row of its key until the job starts.
+  // A debounced job's own row has no data. Until the job starts, its data is in a row of the debounce key, which later
+  // adds overwrite.
   const operations = enqueue(queue, debounce === undefined ? stored : { ...stored, data: new Uint8Array() })
   if (debounce !== undefined) {
     const { always, create, unused } = debounceWrites(queue, stored, stored.debounce!.key)
@@ -149,7 +159,8 @@ function dueTimeOf({ clock }: BlockRuntime, addedAt: number, options: JobOptions
   }
   const { delayMs = 0 } = debounce ?? options
   checkDelay('delayMs', delayMs)
-  // `addedAt` is rounded down, and a delay must not end early.
+  // Count a delay from the exact clock time and round up, because `addedAt` is rounded down and a delay must not end
+  // early.
   return delayMs === 0 ? addedAt : Math.ceil(Math.max(clock.wallMs(), addedAt) + delayMs)
 }
 
@@ -186,7 +197,10 @@ export async function addJobs(
   return duplicates
 }
 
-/** The outcome `failed` would promise that no job was added. */
+/**
+ * Wraps an error that occurred after some jobs were added. Its outcome becomes `unknown`, because `failed` would
+ * promise that no job was added.
+ */
 function partlyAdded(error: unknown, addedCount: number, count: number): unknown {
   if (!(error instanceof DureError)) return error
   const { code, message, retryable, retryAfterMs } = error

@@ -8,7 +8,9 @@ import { dequeue, reschedule, withoutRepeats } from './job-moves.ts'
 import { completionOperations, expiredOutcome, type Outcomes } from './job-outcome.ts'
 import { isExpired, rowKey } from './job-rows.ts'
 
-/** Whether `prepareJob` has anything to do. */
+/**
+ * Whether a claimed job needs `prepareJob` before it runs: it is debounced, can expire, or may have stored progress.
+ */
 export const needsPreparation = ({ debounce, expiresAt, hasProgress, isLost }: ClaimedJob): boolean =>
   debounce !== undefined || expiresAt !== undefined || hasProgress === true || isLost === true
 
@@ -45,11 +47,12 @@ export async function prepareJob(
   return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
 }
 
-/** Throws the error with which a job is dead-lettered if it was claimed after its last attempt. */
+/** Throws if a claimed job has already used all its attempts. The job is then dead-lettered with that error. */
 export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempts: number): void {
   if (begun <= attempts) return
   const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
-  // Unless a claim was lost, `attempts` was lowered while the job waited for its retry.
+  // If the last worker did not lose its claim, the job can be over the limit only because `attempts` was lowered while
+  // it waited for its retry.
   if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
   throw new Error(
     `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,

@@ -428,7 +428,10 @@ export class Queue<Data, Result = void> {
     return this.#create({ ...(await this.#capture(data, copied)), callback }, copied)
   }
 
-  /** Adds and claims the job in one commit, if a local worker has a free slot and no job is waiting. */
+  /**
+   * Adds a job and claims it in one commit, if a worker of this process has a free concurrency slot and no job is
+   * waiting.
+   */
   async #addClaimed(job: NewJob, call: CallOptions): Promise<boolean> {
     if (job.stored.dueAt > job.stored.addedAt || job.unused !== undefined) return false
     for (const worker of this.#workers) {
@@ -478,8 +481,8 @@ function checkHandler(handler: unknown): void {
 }
 
 /**
- * Starts `work` for each item before it returns. An error of the iterator becomes one more rejection, so that none is
- * left unhandled.
+ * Calls `work` for every item synchronously, and returns the promises. If the iterator throws, its error becomes one
+ * more rejected promise, so that the caller still handles those already started.
  */
 function startAll<Item, Value>(
   items: Iterable<Item>,

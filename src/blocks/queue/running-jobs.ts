@@ -16,7 +16,10 @@ const EARLY_CANCELLATIONS_MAX = 1_000
 /** One attempt of a job in this worker. */
 export interface RunningJob {
   readonly run: HandlerRun
-  /** Set if the attempt was ended from outside. `released` means that this worker has to requeue the job. */
+  /**
+   * Set if the attempt was interrupted by a cancellation, or `released` by a shutdown. In the second case this worker
+   * has to requeue the job.
+   */
   ended?: { readonly by: 'cancelled' | 'released'; readonly reason: DureError }
 }
 

@@ -46,7 +46,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #executor: JobExecutor<Data, Result>
   readonly #breaker: CircuitBreaker
   readonly #closing = new AbortController()
-  /** Ends the claimer's wait for a change. */
+  /** Aborting this wakes the job claimer while it waits for the queue to change. */
   #waiting = new AbortController()
   readonly #inFlight = new Set<Promise<void>>()
   readonly #claimLoop: Promise<void>
@@ -98,7 +98,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
       },
     })
     this.#claimLoop = this.#background.loop(this.#closing.signal, () => this.#claim())
-    // The queue of a saga has no stored schedules.
+    // Run the stored schedules of an application's queue. The internal queue of a saga, which keeps no results, has
+    // none.
     if (task.keepsResults)
       this.#track(
         runSchedules(context, { queue, parent: this.#background, onTrouble, signal: this.#closing.signal }),
@@ -133,8 +134,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
   async add(job: NewJob, options: CallOptions): Promise<boolean> {
     if (job.stored.group !== undefined) return false
     if (this.#slots.free === 0 && this.#canClaimDirectly) {
-      // The last action of a handler often causes the next `add`, shortly before its slot is released. Wait for that
-      // release, but not for a handler that is waiting for I/O or a timer.
+      // No concurrency slot is free, but one may be about to be: the last action of a handler often causes the next
+      // `add`. Wait for the pending microtasks, but not for a handler that is waiting for I/O or a timer.
       await this.#callerResumed
       let isDrained = false
       void afterMicrotasks(this.#context.runtime).then(() => {
@@ -152,13 +153,19 @@ export class Worker<Data, Result> implements AsyncDisposable {
     return isAdded
   }
 
-  /** Whether a new job may be claimed directly, without overtaking a waiting job or bypassing the rate limiter. */
+  /**
+   * Whether a new job may be claimed in the commit that adds it, without overtaking a waiting job or bypassing the rate
+   * limiter.
+   */
   get #canClaimDirectly(): boolean {
     const isLimited = this.#options.perSecond !== undefined
     return !this.isClosed && !isLimited && this.#claimer.isEmpty
   }
 
-  /** Runs the job of `add` in its reserved slot. The caller resumes first, so that it can record the job id. */
+  /**
+   * Runs a job that `add` has claimed, in the concurrency slot reserved for it. The caller of `add` resumes first, so
+   * that it can record the job id.
+   */
   async #runAdded(adding: Promise<AddOutcome>): Promise<void> {
     const outcome = await adding
     if (outcome.claimed !== undefined) await (this.#callerResumed = afterMicrotasks(this.#context.runtime))
@@ -169,8 +176,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   async #claim(): Promise<void> {
     if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
-    // Wait for the other handlers that end in this tick, so that one claim fills all their slots and is sent after
-    // their outcomes.
+    // Wait for the other handlers that end in this tick, so that one claim fills all their concurrency slots and is
+    // sent after their outcomes.
     await afterMicrotasks(this.#context.runtime)
     if (this.isClosed) return
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()

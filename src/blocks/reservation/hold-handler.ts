@@ -6,7 +6,10 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import { hiddenError } from '../service/incoming/hidden-error.ts'
 import type { Tx } from '../transaction/tx.ts'
 
-/** The request headers that identify the hold and the phase. */
+/**
+ * The request headers of try-confirm-cancel: one identifies the hold (the tentative reservation), and the other the
+ * phase.
+ */
 export const holdHeaders = { key: 'dure-hold', phase: 'dure-phase' } as const
 
 export type Phase = 'cancel' | 'confirm' | 'try'
@@ -67,8 +70,8 @@ export function holdHandler<Body>(
       })
     } catch (error) {
       const response = errorResponse(phase, error)
-      // An error of the application in `try` is a regular way to decline, and is reported only if it is evidently a
-      // bug.
+      // An application error in `try` is the regular way to decline a reservation, so it goes to `onError` only if it
+      // is evidently a bug. All other errors always do.
       if (phase !== 'try' || error instanceof DureError || BUGS.has(errorDetails(error).name))
         onError?.(response.status, error)
       return response
@@ -81,7 +84,10 @@ const BUGS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'Synta
 /** In `try`, these errors also decline the hold: a schema rejected the new value, or a resource was not available. */
 const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']
 
-/** The caller sees the message of an error of the application, but never that of a `DureError`. */
+/**
+ * Builds the HTTP response for an error. It includes the message of an application error, but never that of a
+ * `DureError`.
+ */
 function errorResponse(phase: Phase, error: unknown): HoldResponse {
   if (!(error instanceof DureError))
     return { status: phase === 'try' ? 409 : 500, text: errorDetails(error).message }

@@ -27,7 +27,7 @@ const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
 const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
-/** Confirm and cancel requests are retried until they succeed. */
+/** An attempt limit that is never reached, so that confirm and cancel requests are retried until they succeed. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 /** These 4xx statuses mean that the participant is busy, not that it declines. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 425, 429])
@@ -46,13 +46,19 @@ export interface Reserving {
 interface Branch {
   readonly url: string
   readonly body?: unknown
-  /** The sequence number of the `try` call, starting at 1. The messages may reach the saga in another order. */
+  /**
+   * The sequence number of the `try` call, starting at 1. It is needed because the messages may reach the coordinating
+   * saga in another order.
+   */
   readonly place?: number
 }
 
 interface Decision {
   readonly decision: 'cancel' | 'confirm'
-  /** The sequence numbers of the branches whose try succeeded. All other branches are cancelled in any case. */
+  /**
+   * The sequence numbers of the `try` calls that succeeded. All others are cancelled, even if the decision is to
+   * confirm.
+   */
   readonly taken?: readonly number[]
 }
 
@@ -60,8 +66,9 @@ interface Decision {
 type CoordinatorMessage = Branch | Decision
 
 /**
- * Coordinates try-confirm-cancel (TCC) across HTTP services. A saga records each branch before its try, and sends the
- * decision to all participants, even if this process dies. It cancels them if no decision arrives before the deadline.
+ * Coordinates try-confirm-cancel (TCC) across HTTP services. A saga records each participant before its try request,
+ * and sends the decision to all of them, even if this process dies. It cancels them if no decision arrives before the
+ * deadline.
  */
 export class Reservations {
   readonly #context: BlockContext
@@ -123,11 +130,13 @@ export class Reservations {
         ...(payload !== undefined && { body: JSON.parse(toJson(payload)) as unknown }),
       }
       if (isOver.signal.aborted) throw alreadyDecided(run.id)
-      // The branch is recorded before its try, so that a possible hold is cancelled if this process dies.
+      // Record the participant in the coordinating saga before sending its try request, so that its hold is cancelled
+      // if this process dies.
       const message = send(branch, `part ${place}`)
       sends.push(Promise.allSettled([message]))
       await message
-      // The saga ignores a branch that arrives after the decision, so its hold would never be cancelled.
+      // Do not send the try request once the reservation is decided. The coordinating saga ignores participants
+      // recorded after that, so this hold would never be cancelled.
       if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
       await this.#try(branch, fitKey(`${run.id}/${place}`), untilMs)
       taken.push(place)
@@ -148,7 +157,8 @@ export class Reservations {
     const parts: Reserving = {
       try(url, payload) {
         const tried = request(url, payload)
-        // The function may await it later, or never. A branch that failed is cancelled either way.
+        // Log a failed try here, because the application may await it late or never. That participant is cancelled
+        // either way.
         tries.push(tried.catch((err: unknown) => logFailedTry(err)))
         return tried
       },
@@ -159,7 +169,7 @@ export class Reservations {
     })
     const reserving = async (): Promise<void> => {
       await body(parts)
-      // The function may return without awaiting its calls of `try`.
+      // Wait for all try requests, because the application's function may return without awaiting them.
       for (const tried of tries) await tried
     }
     try {
@@ -167,19 +177,20 @@ export class Reservations {
     } catch (error) {
       isOver.abort()
       await Promise.all(sends)
-      // If this fails, the saga cancels at the deadline.
+      // If the decision to cancel cannot be stored, the coordinating saga cancels at the deadline anyway.
       await send({ decision: 'cancel' }, 'decision').catch(logUnstored)
       throw error
     }
     isOver.abort()
-    // `#decisionOf` reads from the saga whether the decision arrived in time.
+    // A failure to store the decision is only logged: `#decisionOf` later reads from the coordinating saga whether it
+    // arrived in time.
     await send({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
   }
 
   /**
-   * Sends a message without a timestamp, so that the saga receives it unless it has stopped waiting, which `#isLate`
-   * detects. With a timestamp, the saga could ignore a branch as late without this process noticing, and the hold of
-   * that branch would never be cancelled.
+   * Sends a message to the coordinating saga. It has no timestamp, so the saga receives it unless it has stopped
+   * waiting, which `#isLate` detects. With a timestamp, the saga could ignore a participant as late without this
+   * process noticing, and that participant's hold would never be cancelled.
    */
   async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
@@ -187,15 +198,18 @@ export class Reservations {
       throw alreadyDecided(id)
   }
 
-  /** Whether the saga has stopped waiting, because the deadline has passed by the clock of its worker. */
+  /**
+   * Whether the coordinating saga has stopped waiting for messages, because the deadline has passed by the clock of its
+   * worker.
+   */
   async #isLate(run: SagaRun): Promise<boolean> {
     const state = await run.state()
     return state?.steps.some(({ name, state }) => name.startsWith('told ') && state === 'failed') ?? true
   }
 
   /**
-   * Returns the decision once all participants have applied it. After `waitMs`, it is enough that the saga has started to
-   * send it.
+   * Returns the decision (confirm or cancel) once all participants have applied it. After `waitMs`, it is enough that
+   * the coordinating saga has started to send it.
    */
   async #decisionOf(
     run: SagaRun<'cancel' | 'confirm'>,
@@ -231,7 +245,10 @@ export class Reservations {
     })
   }
 
-  /** The saga function: collects the branches and the decision, and then confirms or cancels each branch. */
+  /**
+   * The coordinating saga's function: collects the participants and the decision, and then confirms or cancels at each
+   * participant.
+   */
   async #coordinate(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
     const parts = new Map<number, Branch>()
     let decided: Decision | undefined

@@ -18,7 +18,10 @@ interface AddressedMessage {
   readonly idempotencyKey?: string | undefined
 }
 
-/** Sends a message if and only if the transaction commits. The transaction must not be part of an SQL transaction. */
+/**
+ * Sends a message to a saga if and only if the transaction commits. The transaction must not be part of an SQL
+ * transaction.
+ */
 export function sendInTransaction(
   context: BlockContext,
   tx: Tx,
@@ -29,7 +32,8 @@ export function sendInTransaction(
   const message = newMessage(name, data, key)
   const messages = joinAttempt(tx, { kind: 'saga', name: saga, store: context.store }).writeSet(Messages)
   messages.add(`${saga}/${id}`, async (changes) => {
-    // The comparisons make the transaction run again if the saga changes before the commit.
+    // Add the message's comparisons and writes to the transaction, which then runs again if the saga changes before the
+    // commit.
     const commit = ({ comparisons, operations }: Changes): boolean => {
       changes.comparisons.push(...comparisons)
       for (const operation of operations) write(changes, operation)
@@ -44,7 +48,8 @@ class Messages implements WriteSet {
   readonly #sendsBySaga = new Map<string, (changes: Changes) => Promise<void>>()
 
   add(saga: string, send: (changes: Changes) => Promise<void>): void {
-    // Each message rewrites the inbox as it was read, so a second one would replace the first.
+    // Allow one message per saga in a transaction. Each message rewrites the saga's inbox as it was read, so a second
+    // one would replace the first.
     if (this.#sendsBySaga.has(saga))
       refuseArgument(`the commit has two messages for the saga ${saga}`, 'send the second one afterwards')
     this.#sendsBySaga.set(saga, send)

@@ -5,14 +5,14 @@ import { collectCurrentTick } from '../scheduling.ts'
 
 /** One caller's share of a batched call to the store. */
 export interface BatchedCall {
-  /** Returns the signal and the remaining time. It may throw if the deadline has passed. */
+  /** Returns this caller's abort signal and remaining timeout. It may throw if the caller's deadline has passed. */
   readonly call: () => CallOptions
 }
 
 export interface Footprint {
   /** The number of keys that the call adds to a batch. */
   readonly keyCount: number
-  /** Calls that have a name in common are never in the same batch. */
+  /** Names of the data that the call touches. Two calls that share a name are never put in the same batch. */
   readonly names: readonly string[]
 }
 
@@ -38,9 +38,15 @@ interface Batch<Call, Result> {
   keyCount: number
 }
 
-/** Well below the limits of a commit. Several batches of this size keep the client and the nodes busy in parallel. */
+/**
+ * Maximum number of keys in a batch, well below the limits of a commit. Several batches of this size keep the client
+ * and the nodes busy in parallel.
+ */
 const KEYS_MAX = 48
-/** A batch uses the timeout of its first member, so the timeouts of the others may differ by at most this fraction. */
+/**
+ * The largest relative difference between the timeouts of calls in one batch. It is small because the whole batch is
+ * sent with the timeout of its first call.
+ */
 const TIMEOUT_SPREAD = 0.005
 /** How long batching is suspended after the store has refused a batch, as it would probably refuse the next one too. */
 const SUSPEND_MS = 10_000
@@ -61,7 +67,7 @@ export class CallBatcher<Call extends BatchedCall, Result> {
   add(request: Call, footprint: Footprint): Promise<Result> {
     return new Promise((resolve, reject) => {
       const { signal, timeoutMs } = request.call()
-      // One caller's signal would abort the whole batch.
+      // A call with an abort signal is sent alone, because its signal would abort the whole batch.
       if (signal !== undefined || timeoutMs === undefined || this.#isSuspended)
         return resolve(this.sendAlone(request))
       let batch = this.#open
@@ -97,7 +103,8 @@ export class CallBatcher<Call extends BatchedCall, Result> {
         for (const { reject } of members) reject(error)
         return
       }
-      // The cause may be a single request, or only the size of the batch, so each request is retried alone.
+      // The store refused the batch, because of one request or only because of its size. Batching is suspended for a
+      // while, and each request is retried alone.
       this.#suspendedUntilMs = this.#clock.monotonicMs() + SUSPEND_MS
     }
     for (let i = 0; i < members.length; i++) members[i]!.resolve(responses[i] ?? this.sendAlone(requests[i]!))

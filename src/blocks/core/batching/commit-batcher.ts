@@ -9,9 +9,12 @@ import type {
 import type { BlockContext } from '../block-context.ts'
 import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 
-/** The comparisons and operations of one caller. */
+/** One caller's part of a group commit: its comparisons and its operations. */
 export interface Change extends BatchedCall {
-  /** Two changes must have a common name if one writes what the other compares or writes. */
+  /**
+   * Names of the data that this change touches; changes that share a name are never batched together. Two changes must
+   * share a name if one writes what the other compares or writes.
+   */
   readonly names: readonly string[]
   readonly comparisons: readonly Comparison[]
   readonly ranges?: readonly RangeComparison[]
@@ -29,7 +32,7 @@ export class CommitBatcher<Changed extends Change = Change> {
   readonly #calls: CallBatcher<Changed, CommitResult>
   readonly #extraOperation: (changes: readonly Changed[]) => Operation | undefined
 
-  /** `extraOperation` may return one more operation for a whole batch. */
+  /** `extraOperation` is called with the changes of each batch, and may return one operation to add to its commit. */
   constructor(
     { store, runtime }: Pick<BlockContext, 'store' | 'runtime'>,
     extraOperation: (changes: readonly Changed[]) => Operation | undefined = () => undefined,
@@ -39,7 +42,10 @@ export class CommitBatcher<Changed extends Change = Change> {
     this.#calls = new CallBatcher(runtime.clock, (changes, options) => this.#send(changes, options))
   }
 
-  /** In the result, `found` refers to this change only; `existed` and `numbers` refer to the whole batch. */
+  /**
+   * Commits a change, possibly in a batch with others. In the result, `found` refers to this change only; `existed` and
+   * `numbers` refer to the whole batch.
+   */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
     if (!operations.every(isSmall)) return this.#calls.sendAlone(change)
@@ -64,8 +70,9 @@ export class CommitBatcher<Changed extends Change = Change> {
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
       const held = change.comparisons.every(({ version }, i) => version === found[i])
-      // The batch failed because of another change. This one is retried alone, so that a contended change in the same
-      // batch cannot starve it. The retry also shows whether its range comparisons hold.
+      // This change's key comparisons held, so the batch probably failed because of another change. Returning undefined
+      // retries it alone, so that a contended change cannot starve it. The retry also shows whether its range
+      // comparisons hold.
       if (held) return undefined
       return { committed: false, found }
     })

@@ -10,7 +10,10 @@ import { logOf } from '../monitor.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
 import { encodeSessionRow, sessionKey } from './session-rows.ts'
 
-/** The default time for which a claim outlives a process that has died or lost its connection. */
+/**
+ * The default liveness timeout: how long a process that died or lost its connection keeps its jobs, locks and
+ * leaderships.
+ */
 const LIVENESS_TIMEOUT_MS = 10_000
 
 export interface Session {
@@ -23,13 +26,14 @@ export interface Session {
 }
 
 /**
- * The single lease that all claims of this process are attached to, so that a lock costs one write to acquire and one
- * to release. The claims last while keep-alives succeed, and are all lost with the lease.
+ * Manages the single lease of this process, to which all its claims (jobs, locks, leaderships) are attached, so that a
+ * lock costs one write to acquire and one to release. The claims last while keep-alives succeed, and are all lost with
+ * the lease.
  */
 export class ClaimSession {
   readonly #context: BlockContext
   #session: Promise<Session> | undefined
-  /** The latest value that `#session` resolved to. */
+  /** The most recently opened session, for synchronous access: the latest value of the promise `#session`. */
   #current: Session | undefined
   #rewriting: Promise<void> | undefined
   #isClosed = false
@@ -65,9 +69,9 @@ export class ClaimSession {
   }
 
   /**
-   * Call this with the version of the fencing row that a failed commit found. If the row is gone, the session has ended
-   * and its lease is released. Another version can come from a rewrite whose response was lost, so the row is
-   * rewritten.
+   * Recovers after a commit failed its comparison of the session's fencing row; `found` is the version that the commit
+   * saw. If the row is gone, the session has ended and its lease is released. An unexpected version can come from a
+   * rewrite whose response was lost, so the row is rewritten to learn its current version.
    */
   async recoverFromMismatch(session: Session, found: Version | undefined): Promise<void> {
     if (found === absent) await session.lease.release()
@@ -88,7 +92,7 @@ export class ClaimSession {
       remove().then(
         () => task.succeeded(),
         (error: unknown) => {
-          // The end of the lease removes the rows, too.
+          // Stop retrying once the lease has ended, because the store then deletes the attached rows itself.
           if (lease?.signal.aborted !== false) return
           this.#context.runtime.timer(task.failed(error), () => void attempt())
         },
@@ -103,7 +107,10 @@ export class ClaimSession {
     await session?.lease.release()
   }
 
-  /** Undefined if opening the session has failed: the caller of that `open` has the error. */
+  /**
+   * Waits for the session that is being opened. Resolves to undefined if opening fails, because the caller of `open`
+   * already receives that error.
+   */
   #settled(): Promise<Session | undefined> | undefined {
     return this.#session?.catch(() => undefined)
   }
@@ -111,7 +118,7 @@ export class ClaimSession {
   async #rewriteFencingRow({ lease, fencingRow: { key } }: Session): Promise<void> {
     const previous = this.#session
     const { version } = await this.#context.store.put(key, encodeSessionRow(lease), { lease })
-    // A new session may have started in the meantime.
+    // If a new session started during the write, do not overwrite it with the old one.
     if (this.#session !== previous) return
     this.#current = { lease, fencingRow: { key, version } }
     this.#session = Promise.resolve(this.#current)
@@ -139,8 +146,8 @@ export class ClaimSession {
   }
 
   /**
-   * Logs the loss of the previous lease. A lease also ends when the store is closed, so its end is known to be a loss
-   * only when the next session opens.
+   * Logs that the previous session's lease was lost. This is done only when the next session opens, because a lease
+   * also ends when the store is closed, which is not a loss.
    */
   #logLoss(): void {
     if (this.#current === undefined) return

@@ -29,8 +29,9 @@ export interface Confirmation {
   /** Called when the operations have been committed. */
   readonly confirmed: () => void
   /**
-   * For a claim that can end without a change to its rows. It is called just before a commit compares the rows, and
-   * throws if the claim has ended. The function that it returns is called once the outcome of that commit is known.
+   * Set for a claim that can end without a change to its rows, which a commit's comparisons would not detect. It is
+   * called just before a commit compares the rows, and throws if the claim has ended. The function that it returns is
+   * called once the outcome of that commit is known.
    */
   readonly beforeCommit?: () => () => void
 }
@@ -42,7 +43,7 @@ interface ClaimState {
   readonly confirmation: Confirmation | undefined
 }
 
-/** Undefined for a value that `claimOf` did not return. */
+/** Returns the internal state of a claim, or undefined for a value that `claimOf` did not create. */
 const stateOf = (claim: unknown): ClaimState | undefined =>
   (claim as { readonly [internal]?: ClaimState } | null | undefined)?.[internal]
 
@@ -73,12 +74,13 @@ export function claimOf(
 ): Claim {
   const token = Math.max(...rows.map(({ version }) => version))
   const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
-  // Not enumerable: a copy of a claim is not a claim.
+  // The internal state is not enumerable, so that a copy such as `{ ...claim }` is not accepted as a claim.
   return Object.defineProperty(claim, internal, { value: { store, rows, confirmation } satisfies ClaimState })
 }
 
 /**
- * Throws `invalid` if the value is not a claim of this store, or is a lock or a leadership, which cannot be confirmed.
+ * Returns the operations that complete the claimed job or event. Throws `invalid` if the value is not a claim of this
+ * store, or is a lock or a leadership, which has nothing to complete.
  */
 export function confirmationOf(
   claim: Claim,

@@ -1,19 +1,21 @@
 import type { BlockContext } from '../block-context.ts'
 import { logOf } from '../monitor.ts'
 
-/** Completes a message about a worker that lost its claims. Other processes cannot distinguish these causes. */
+/**
+ * The possible reasons why a worker lost its claims, for use in messages. Other processes cannot tell which applies.
+ */
 export const UNRESPONSIVE_CAUSES =
   'the process crashed, lost its connection, or blocked its event loop for longer than livenessTimeoutMs'
 
 const CHECKS_PER_TIMEOUT = 10
 
 /**
- * Until `signal` fires, logs whenever a timer is late by more than half the liveness timeout: keep-alives were late as
- * well.
+ * Logs when the event loop was blocked for more than half the liveness timeout, because the lease's keep-alives were
+ * then delayed too. It detects this by a late timer, and runs until `signal` fires.
  */
 export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number, signal: AbortSignal): void {
   const { runtime } = context
-  // Virtual time does not pass while code runs.
+  // Only a runtime with a virtual clock has `pollTimer`. Its time stands still while code runs, so no timer is late.
   if (runtime.pollTimer !== undefined) return
   const intervalMs = livenessTimeoutMs / CHECKS_PER_TIMEOUT
   let checkedAtMs = runtime.clock.monotonicMs()

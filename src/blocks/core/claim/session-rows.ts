@@ -3,13 +3,16 @@ import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
-/** The key of a session's fencing row. */
+/** Returns the key of a session's fencing row, which every write that acquires a claim for the session compares. */
 export const sessionKey = (id: string): Uint8Array => utf8(`+session\0${id}`)
 
-/** A fencing row names its lease, which distinguishes the leases of sessions from those of the application. */
+/**
+ * Encodes a session's fencing row. It holds the lease id, so that the leases of sessions can be distinguished from
+ * those that the application created.
+ */
 export const encodeSessionRow = (lease: Lease): Uint8Array => utf8(JSON.stringify(lease.id))
 
-/** Lists the lease ids of all sessions. It omits sessions of earlier releases, whose rows hold `null`. */
+/** Lists the lease ids of all sessions. It omits sessions of older Dure versions, whose rows hold `null`. */
 export async function sessionLeaseIds(store: KeyValueStore): Promise<readonly string[]> {
   const ids: string[] = []
   for await (const { value } of store.range(prefixRange(sessionKey('')))) {

@@ -18,26 +18,35 @@ import type { Listener } from './shared-watch.ts'
 import { waitForChange } from './wait-for-change.ts'
 
 export interface AwaitOptions {
-  /** Maximum time to wait for a worker. There is no limit by default; 0 checks once. */
+  /** Maximum time to wait for a worker to produce the result. There is no limit by default; 0 checks once. */
   readonly waitMs?: number
   readonly signal?: AbortSignal
 }
 
 const awaitNames: Names<AwaitOptions> = { waitMs: true, signal: true }
 
-/** Maximum time between reads, because a watch may end without a change. */
+/**
+ * Maximum time between two reads of the awaited row. Polling backs up the watch, which may end without reporting a
+ * change.
+ */
 const POLL_INTERVAL_MS = 60_000
-/** How long to wait for `localValue` before reading the store: another process may have taken over the work. */
+/**
+ * How long to wait for this process to produce the awaited value (`localValue`) before reading the store. The wait is
+ * short because another process may have taken over the work.
+ */
 const LOCAL_VALUE_WAIT_MS = 250
 
 interface AwaitHooks<Value> {
   /** Builds the message of the `not-acquired` error that is thrown after `waitMs`. */
   readonly timeoutMessage: (waitMs: number) => string | Promise<string>
-  /** Resolves to the value if this process writes it, which saves the reads and the watch. */
+  /** Resolves to the awaited value if this process itself writes it, which saves reading and watching the store. */
   readonly localValue?: Promise<Value | undefined> | undefined
   /** Subscribes to a watch that is shared with other callers, instead of opening a new one. */
   readonly listen?: (() => Listener) | undefined
-  /** Shortens the wait after the latest read, if the value also depends on rows outside the range. */
+  /**
+   * May return a shorter time to wait before the next read. Use it if the awaited value also depends on rows outside
+   * the watched range.
+   */
   readonly pollMs?: () => number | undefined
 }
 
@@ -46,7 +55,9 @@ export const rangeOfRow = (key: Uint8Array): KeyRange => ({
   to: concatBytes([key, Uint8Array.of(0)]),
 })
 
-/** Waits until `read` returns a value for the row. Transient errors of the store are retried. */
+/**
+ * Reads a row again after each change until `read` returns a value for it. Transient errors of the store are retried.
+ */
 export async function awaitRow<Value>(
   context: BlockContext,
   key: Uint8Array,
@@ -122,7 +133,10 @@ export async function awaitRange<Value>(
 
 const waitTasks = new WeakMap<object, BackgroundTask>()
 
-/** All callers that wait on one store share a task, so that an outage is logged once and not for each of them. */
+/**
+ * Returns the `BackgroundTask` that records the failed reads of waiting callers. All callers on one store share it, so
+ * that an outage is logged once and not for each of them.
+ */
 function waitTask(context: BlockContext): BackgroundTask {
   const known = waitTasks.get(context.store)
   if (known !== undefined) return known
@@ -131,7 +145,10 @@ function waitTask(context: BlockContext): BackgroundTask {
   return task
 }
 
-/** Resolves to undefined on timeout, on abort, or if `work` rejects. The caller then reads the store instead. */
+/**
+ * Waits a limited time for `work`. Resolves to undefined on timeout, on abort, or if `work` rejects; the caller then
+ * reads the store instead.
+ */
 function within<Value>(
   runtime: BlockRuntime,
   work: Promise<Value>,

@@ -11,7 +11,7 @@ export const rethrow: OnMalformed = (error) => {
   throw error
 }
 
-/** Logs each malformed row once. */
+/** Returns an `OnMalformed` callback that logs each malformed row once. */
 export const logMalformed =
   (context: BlockContext, where: string): OnMalformed =>
   (err) =>

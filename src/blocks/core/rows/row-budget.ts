@@ -1,4 +1,7 @@
-/** Shares a number of rows among scans of unknown length. What one scan leaves unused goes to the later ones. */
+/**
+ * Divides a total row limit among several range scans of unknown length. What one scan leaves unused goes to the later
+ * ones.
+ */
 export class RowBudget {
   #rows: number
   #scans: number

@@ -35,7 +35,7 @@ export class SharedWatch {
     const { listeners, from } = active
     const name = text(key)
     const change = withResolvers<void>()
-    // The caller may leave without waiting for it.
+    // Prevents an unhandled rejection, because the listener may be disposed without awaiting this promise.
     change.promise.catch(() => undefined)
     const rowListeners = listeners.get(name) ?? new Set()
     listeners.set(name, rowListeners.add(change))
@@ -73,7 +73,7 @@ export class SharedWatch {
       for await (const { key } of changes) for (const each of listeners.get(text(key)) ?? []) each.resolve()
       for (const each of all()) each.resolve()
     } catch (error) {
-      // A watch that fell behind has missed changes: every caller reads its row again.
+      // `compacted` means that the watch has missed changes, so wake every listener to read its row again.
       const isBehind = error instanceof DureError && error.code === 'compacted'
       for (const each of all()) {
         if (isBehind) each.resolve()

@@ -22,8 +22,8 @@ export async function waitForChange(
     readonly from: Cursor
     readonly waitMs: number
     /**
-     * The time limit while the range has no change at all. After the first ignored change, `waitMs` applies from then
-     * on.
+     * How long to wait while the range has no change at all. Once a change arrives that `isRelevant` ignores, the wait
+     * is limited to `waitMs` from then on.
      */
     readonly quietMs?: number
     /**
@@ -32,7 +32,7 @@ export async function waitForChange(
      */
     readonly dueInMs?: number
     readonly signal: AbortSignal
-    /** Ends the wait, like `signal`. */
+    /** A second signal, such as that of a lease. It ends the wait when it fires, just as `signal` does. */
     readonly leaseSignal?: AbortSignal | undefined
     /** Changes for which this returns false are ignored. */
     readonly isRelevant?: (change: Change) => boolean

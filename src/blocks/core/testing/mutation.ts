@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
-/** Objects that JSON stores unchanged. */
+/** Generates arbitrary objects that survive a JSON round trip unchanged. */
 export const documents = fc
   .dictionary(fc.constantFrom('a', 'b', 'c'), fc.jsonValue({ maxDepth: 3 }))
   .map((document) => JSON.parse(JSON.stringify(document)) as Record<string, unknown>)
@@ -18,7 +18,10 @@ const schemaOf = (validate: StandardSchema<unknown>['~standard']['validate']): S
   '~standard': { version: 1, vendor: 'test', validate },
 })
 
-/** No schema, and schemas that return the caller's own object, at once or later. */
+/**
+ * Generates the schema option of a test: none, or a synchronous or asynchronous schema that returns its input without
+ * copying it.
+ */
 export const schemas = fc.oneof(
   fc.constant(undefined),
   fc.constant(null).map(() => schemaOf((value) => ({ value }))),

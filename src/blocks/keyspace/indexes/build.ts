@@ -19,7 +19,10 @@ interface Progress {
 export const progressOf = (stored: Stored): Progress =>
   stored.exists ? (JSON.parse(text(stored.value)) as Progress) : { rows: 0 }
 
-/** Continues the build of an index until it is ready, the definitions change, or another process overtakes this one. */
+/**
+ * Continues the build of an index until it is ready, the index definitions change, or another process has advanced the
+ * same build.
+ */
 export async function continueBuild(
   space: IndexedKeyspace,
   catalog: Catalog,
@@ -36,8 +39,8 @@ export async function continueBuild(
     for (let left = await repair.rows(keys, 'build'), attempt = 1; left.length > 0; attempt++) {
       if ((await readCatalog(space, call)).comparison.version !== catalog.comparison.version) return
       await call.backOff(attempt)
-      // Rows with a change mark can be skipped, because every read repairs them first. So a program that keeps changing
-      // a row without maintaining the index cannot stall the build.
+      // Skip the rows with a change mark (a flag that their index entries are out of date), because every read repairs
+      // those first. So a program that keeps changing a row without maintaining the index cannot stall the build.
       const marks = await call.get(left.map((one) => layout.mark(one)))
       left = await repair.rows(
         left.filter((_, i) => !marks[i]!.exists),
@@ -102,7 +105,10 @@ export async function dropIndex(space: IndexedKeyspace, name: string, call: Inde
   return true
 }
 
-/** Returns once the index is no longer `dropping`. If another process has created it again by then, it stays. */
+/**
+ * Deletes the data of an index that is in the state `dropping`, and returns once it has left that state. If another
+ * process has created the index again by then, the new index is kept.
+ */
 export async function finishDrop(space: IndexedKeyspace, name: string, call: IndexCall): Promise<void> {
   const { layout } = space
   for (;;) {

@@ -24,14 +24,20 @@ export interface StoredIndex {
   readonly state: 'building' | 'ready' | 'dropping'
 }
 
-/** One version of the stored definitions, compared with those that this process declares. */
+/** One version of a keyspace's stored index definitions, matched against the indexes that this process declares. */
 export class Catalog {
   readonly stored: readonly StoredIndex[]
-  /** Holds while the definitions are unchanged. Every commit that writes entries includes it. */
+  /**
+   * A commit condition that holds while the index definitions are unchanged. Every commit that writes index entries
+   * includes it.
+   */
   readonly comparison: Comparison
-  /** The stored indexes whose values this process can compute. */
+  /** The stored indexes that this process declares with the same version, and whose values it can therefore compute. */
   readonly known: DeclaredIndex[] = []
-  /** The other stored indexes, except those that are being dropped. */
+  /**
+   * The names of the stored indexes that this process does not declare with the same version, except those being
+   * dropped.
+   */
   readonly unknown: string[] = []
 
   constructor({ layout, declared }: IndexedKeyspace, stored: readonly StoredIndex[], version: Version) {
@@ -53,7 +59,7 @@ export class Catalog {
     return this.known.includes(index) && this.find(index.name)!.state === 'ready'
   }
 
-  /** The known indexes that are not complete yet. */
+  /** The indexes that this process can compute and whose build has not finished. */
   get building(): readonly DeclaredIndex[] {
     return this.known.filter((index) => !this.isReady(index))
   }
@@ -67,7 +73,10 @@ export async function readCatalog(space: IndexedKeyspace, call: IndexCall): Prom
 export const decodeIndexes = (stored: Stored): readonly StoredIndex[] =>
   stored.exists ? (JSON.parse(text(stored.value)) as { indexes: StoredIndex[] }).indexes : []
 
-/** Replaces the definitions, and resets the build progress of `changed`. Returns false after a conflict. */
+/**
+ * Replaces the stored index definitions, and resets the build progress of the indexes in `changed`. Returns false after
+ * a conflict with another process.
+ */
 export async function writeCatalog(
   { context, layout }: IndexedKeyspace,
   before: Catalog,
@@ -86,10 +95,13 @@ export async function writeCatalog(
   return (await context.store.commit(transaction, call.options())).committed
 }
 
-/** A user without write access has declared an index that no writer has stored. */
+/** Thrown when a user without write access declares an index whose definition no writer has stored yet. */
 export class IndexNotStoredError extends DureError {}
 
-/** Reads the definitions, after storing the declared indexes that are new or have a higher version. */
+/**
+ * Stores the definitions of the declared indexes that are new or have a higher version, and returns all stored
+ * definitions.
+ */
 export async function declareIndexes(space: IndexedKeyspace, call: IndexCall): Promise<Catalog> {
   for (;;) {
     const catalog = await readCatalog(space, call)
@@ -131,7 +143,7 @@ export async function declareIndexes(space: IndexedKeyspace, call: IndexCall): P
 
 function isNew({ where }: IndexedKeyspace, own: DeclaredIndex, stored: StoredIndex | undefined): boolean {
   if (stored === undefined) return true
-  // The drop is finished first, and the index is then created again.
+  // An index that is being dropped is not stored again yet: the drop must finish first.
   if (stored.state === 'dropping') return false
   if (stored.version !== own.version || stored.unique === own.unique) return stored.version < own.version
   return refuseArgument(

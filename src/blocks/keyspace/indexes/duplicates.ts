@@ -10,7 +10,7 @@ import { DUPLICATE, restOf, slotOf } from './index-layout.ts'
 import { type Binary, bytesOf, textOfBinary, toBinary } from './index-value.ts'
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
 
-/** The most values that `list` returns, and the most keys for each of them. */
+/** Maximum number of duplicate values that `list` reports. `KEYS_MAX` limits the row keys reported for each. */
 const VALUES_MAX = 100
 const KEYS_MAX = 10
 
@@ -18,7 +18,10 @@ type Space = Pick<IndexedKeyspace, 'context' | 'layout' | 'where'>
 
 const joined = (keys: readonly string[]): string => keys.map((key) => JSON.stringify(key)).join(' and ')
 
-/** The values that several rows have in a unique index. They are stored, so that every process can report them. */
+/**
+ * Tracks the violations of a unique index: values that several rows share. They are stored, so that every process can
+ * report them.
+ */
 export class Duplicates {
   readonly #space: Space
   readonly #index: Pick<DeclaredIndex, 'name'>
@@ -30,7 +33,7 @@ export class Duplicates {
     this.#call = call
   }
 
-  /** Logs and stores a value, if several rows have it. */
+  /** If several rows share this value in the unique index, logs an error and records the duplicate in the store. */
   async check(value: Binary): Promise<void> {
     const { context, where } = this.#space
     const keys = await this.#holders(value)
@@ -57,7 +60,7 @@ export class Duplicates {
     }
   }
 
-  /** Throws `not-unique` if there are any. */
+  /** Throws `not-unique` if several rows share a value in this unique index. */
   async requireNone(): Promise<void> {
     const [first, ...others] = await this.list()
     if (first === undefined) return
@@ -73,7 +76,10 @@ export class Duplicates {
     return this.#space.layout.entry(slotOf(this.#index.name, position))
   }
 
-  /** An entry may outlive its row, so any number of entries may precede those of existing rows. */
+  /**
+   * Returns keys of existing rows that have this index value; fewer than two means that it is not a duplicate. It reads
+   * page by page, because any number of entries of deleted rows may come first.
+   */
   async #holders(value: Binary): Promise<string[]> {
     const prefix = this.#entry(value)
     const holders: string[] = []
@@ -99,7 +105,7 @@ export class Duplicates {
     try {
       await this.#space.context.store.commit({ comparisons, operations }, this.#call.options())
     } catch (error) {
-      // A reader without write access leaves the clean-up to a writer.
+      // Ignore `forbidden`: a reader without write access leaves these outdated records for a writer to delete.
       if (!hasCode(error, 'forbidden')) throw error
     }
   }

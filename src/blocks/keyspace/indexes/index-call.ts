@@ -16,10 +16,10 @@ export class IndexCall {
   readonly #options: SqlCallOptions
   readonly #timeoutMs: number | undefined
   readonly #deadlineMs: number
-  /** The probable cause, if the call times out now. */
+  /** The probable cause to name in the error message if the call times out now. */
   obstacle = 'the store was too slow'
 
-  /** Without `timeoutMs` the call has no deadline, and each request has the store's default. */
+  /** Without `timeoutMs` the call has no overall deadline, and each request uses the store's default timeout. */
   constructor(context: BlockContext, where: string, { signal, timeoutMs, tx }: SqlCallOptions) {
     this.#context = context
     this.#where = where
@@ -47,8 +47,8 @@ export class IndexCall {
   }
 
   /**
-   * Runs reads, and adds the timeout of the whole call to a `timeout` error. The store's own message mentions only the
-   * time that was left for the last request.
+   * Runs `read`. If it times out, the error also states the timeout of the whole call, because the store's own message
+   * mentions only the time that was left for the last request.
    */
   async reading<Result>(read: () => Promise<Result>): Promise<Result> {
     try {

@@ -21,7 +21,7 @@ export type IndexDefinitions<Value, Indexes = Record<string, IndexValue>> = {
   readonly [Name in keyof Indexes]: IndexDefinition<Value, Indexes[Name]>
 }
 
-/** A validated definition. */
+/** An index definition that this process declares, after validation. */
 export interface DeclaredIndex {
   readonly name: string
   readonly by: (value: unknown, key: string) => unknown
@@ -29,7 +29,9 @@ export interface DeclaredIndex {
   readonly version: number
 }
 
-/** Keeps the operations for one row well below the limit of a commit. */
+/**
+ * Maximum number of indexes per keyspace. It keeps the index operations for one row well below the limit of a commit.
+ */
 export const INDEXES_MAX = 16
 
 const names: Names<IndexDefinition<unknown>> = { by: true, unique: true, version: true }

@@ -3,20 +3,32 @@ import { IndexKeys } from '../../../ports/key-value/change-marks.ts'
 import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import { type Binary, bytesOf, toBinary } from './index-value.ts'
 
-/** In place of a value: a process that does not declare the index has written the row. */
+/**
+ * Replaces the value in an index entry's key to mark the row as not indexed yet, because it was written by a process
+ * that does not declare this index.
+ */
 export const PENDING = '\x02'
-/** In place of a value: the row cannot be indexed. */
+/** Replaces the value in an index entry's key to record that the row cannot be indexed. */
 export const SKIPPED = '\x03'
-/** Before a value, and without a key: several rows were found to have this value in a unique index. */
+/**
+ * Precedes the value in an entry's key, with no row key after it, to record that several rows have this value in a
+ * unique index.
+ */
 export const DUPLICATE = '\x04'
 
-/** An entry without the key of its row: the name of the index, a zero byte, and the encoded value. */
+/**
+ * Identifies one value in one index: the index name, a zero byte, and the encoded value. An index entry's key is this
+ * followed by the key of its row.
+ */
 export type Slot = Binary
 
 export const slotOf = (index: string, value: Binary): Slot => `${index}\0${value}`
 export const indexOfSlot = (slot: Slot): string => slot.slice(0, slot.indexOf('\0'))
 
-/** The entries that a row has now, and the checksum of the value from which they were computed. */
+/**
+ * The index metadata stored for each row: its current index entries, and the checksum of the value from which they were
+ * computed.
+ */
 export interface RowRecord {
   readonly checksum: number | undefined
   readonly slots: readonly Slot[]

@@ -13,7 +13,10 @@ import {
   VALUES_TO,
 } from './index-value.ts'
 
-/** The first elements of a compound value. For any other value, the value itself. */
+/**
+ * The type of a prefix of an index value: the first elements of a compound (array) value, or otherwise the value's own
+ * type.
+ */
 export type IndexPrefix<By> = By extends readonly [...infer Start, unknown]
   ? By | IndexPrefix<readonly [...Start]>
   : By
@@ -57,7 +60,7 @@ export function boundsOf(index: string, range: IndexRange, after?: string): Boun
     lower.push(start)
     upper.push(toBinary(prefixEnd(bytesOf(start))!))
   }
-  // An undefined `equals` is rejected, because ignoring it would return the rows of every value.
+  // `equals: undefined` is rejected instead of ignored, because ignoring it would return the rows of every value.
   if ('equals' in range) startWith(encodeIndexValue(range.equals, `the value to find in the index ${index}`))
   if (prefix !== undefined) startWith(encodeIndexPrefix(prefix, subject('prefix')))
   if (from !== undefined) lower.push(encodeIndexValue(from, subject('from')))
@@ -66,7 +69,7 @@ export function boundsOf(index: string, range: IndexRange, after?: string): Boun
   return after === undefined ? bounds : boundsAfter(bounds, positionIn(after, index, reverse))
 }
 
-/** The part of `bounds` that follows a position, in their direction. */
+/** Returns the part of `bounds` that comes after an index position, in the direction of the read. */
 export function boundsAfter(bounds: Bounds, position: Binary): Bounds {
   if (bounds.reverse) return position < bounds.to ? { ...bounds, to: position } : bounds
   return position >= bounds.from ? { ...bounds, from: `${position}\0` } : bounds

@@ -11,7 +11,10 @@ import { IndexCall, TIMEOUT_MS } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
 
-/** The running builds of each store. Handles of one keyspace share them, because a program may open one per request. */
+/**
+ * The index builds that are running, for each store. All `Keyspace` objects of one keyspace share a build, because a
+ * program may open one object per request.
+ */
 const runningBuilds = new WeakMap<KeyValueStore, Map<string, Promise<void>>>()
 
 /** The indexes that one keyspace handle declares: their cached definitions, and their build in the background. */
@@ -19,11 +22,20 @@ export class IndexSet {
   readonly space: IndexedKeyspace
   #catalog: Catalog | undefined
   #firstLoad: Promise<Catalog> | undefined
-  /** Whether the latest write found new rows and unused values. The next one then assumes the same, and skips its reads. */
+  /**
+   * Whether the latest write only inserted new rows whose unique values were free. The next write then assumes the
+   * same, and commits without reading first.
+   */
   expectsInsert = true
-  /** The version of the definitions at which a write found too many rows to check a unique value by a scan. */
+  /**
+   * The version of the index definitions at which a write found the keyspace too large to check uniqueness by scanning
+   * its rows. Later writes skip the size check while that version is current.
+   */
   tooLargeToScanAt: Version | undefined
-  /** The indexes in which an empty read has already been checked for a value of the wrong shape. */
+  /**
+   * The indexes for which an empty lookup has already been checked for a shape mismatch (a single value where the index
+   * holds arrays, or the reverse), so that the check is not repeated.
+   */
   readonly shapeChecked = new Set<string>()
 
   constructor(space: IndexedKeyspace) {
@@ -31,21 +43,26 @@ export class IndexSet {
     requireChangeTracking(space)
   }
 
-  /** Starts a call with the default timeout. */
+  /**
+   * Creates the `IndexCall` that carries the deadline and signal of one application call, with the default timeout
+   * unless one is given.
+   */
   call({ signal, timeoutMs = TIMEOUT_MS, tx }: SqlCallOptions = {}): IndexCall {
     return new IndexCall(this.space.context, this.space.where, { signal, timeoutMs, tx })
   }
 
-  /** The definitions as they were last read. The caller must compare or reread their version. */
+  /** The index definitions as last read. They may be stale, so the caller must compare or reread their version. */
   get cached(): Catalog | undefined {
     return this.#catalog
   }
 
-  /** Reads the definitions, stores those that are missing, and starts their build. */
+  /** Reads the index definitions, stores the declared indexes that are missing, and starts building them. */
   async load(call: IndexCall): Promise<Catalog> {
-    // What an SQL transaction reads may be rolled back, and other connections may be waiting for it.
+    // Definitions read inside an SQL transaction are not cached or shared with other calls: the transaction may be
+    // rolled back, and other connections may be blocked by it.
     if (call.isInSqlTransaction) return declareIndexes(this.space, call)
-    // Concurrent first calls would all try to store the definitions. If the first fails, the others try for themselves.
+    // Concurrent first calls share one load, or they would all try to store the index definitions. If that load fails,
+    // each loads for itself.
     if (this.#catalog === undefined && this.#firstLoad !== undefined) {
       const shared = await unlessAborted(this.#firstLoad, call.options().signal).catch(() => undefined)
       if (shared !== undefined) return shared
@@ -54,7 +71,7 @@ export class IndexSet {
     if (this.#catalog === undefined) this.#firstLoad = loading
     const catalog = await loading
     this.#catalog = catalog
-    // The build reports its own errors.
+    // Start the index build in the background. Its rejection is ignored because it reports its own errors.
     if (this.#hasWork(catalog)) this.#build().catch(() => undefined)
     return catalog
   }

@@ -26,15 +26,15 @@ const ARRAY = '\x40'
 const STRING_END = '\0\x01'
 const NUMBER_BYTES = 8
 
-/** All encoded values are at least `VALUES_FROM` and below `VALUES_TO`. */
+/** The bounds of all encoded index values: each is at least `VALUES_FROM` and below `VALUES_TO`. */
 export const VALUES_FROM = FALSE
 export const VALUES_TO = '\x41'
 
 const ADVICE = 'use a string, a finite number, a boolean, a Date, or an array of those'
 
 /**
- * Encodes a value so that byte order is value order, and no encoding is a prefix of another. Throws `invalid` for any
- * other type; `subject` starts that message.
+ * Encodes an index value so that byte order is value order, and no encoding is a prefix of another. Throws `invalid`
+ * for an unsupported type, with a message that starts with `subject`.
  */
 export function encodeIndexValue(value: unknown, subject: string): Binary {
   if (!Array.isArray(value)) return encodeScalar(value, subject)
@@ -75,13 +75,17 @@ function encodeScalar(value: unknown, subject: string): Binary {
     return STRING + binaryOfText(value).replaceAll('\0', '\0\xff') + STRING_END
   }
   if (!types.isDate(value)) return refuseArgument(`${subject} is ${described(value)}`, ADVICE)
-  // JSON stores a date as this string, so a date equals what a keyspace without a schema reads back.
+  // Encode a date as its ISO string. JSON stores it that way, so it matches the value that a keyspace without a schema
+  // reads back.
   const year = value.getUTCFullYear()
   if (year >= 0 && year <= 9999) return STRING + value.toISOString() + STRING_END
   return refuseArgument(`${subject} is the date ${String(value)}`, 'use a valid date in the years 0 to 9999')
 }
 
-/** IEEE 754 in big-endian order sorts bytewise once the sign bit is flipped, or all bits of a negative number. */
+/**
+ * Encodes a number so that byte order is numeric order: as big-endian IEEE 754 with the sign bit flipped, or all bits
+ * if it is negative.
+ */
 function encodeNumber(value: number): Binary {
   const bytes = Buffer.allocUnsafe(NUMBER_BYTES)
   bytes.writeDoubleBE(value === 0 ? 0 : value)

@@ -30,10 +30,12 @@ import { checkIndexedCommitSize, type IndexChanges, WritePlanner } from './plan-
 
 const RECEIPT_RETENTION_MS = 24 * 60 * 60_000
 
-/** The store checks whether a lease is its own when it commits. */
+/** Accepts every lease during validation, because the store itself checks at commit that a lease is its own. */
 const anyLease = (): boolean => true
 
-/** The write methods of the store, for the rows of a keyspace with indexes. */
+/**
+ * Implements `put`, `delete` and `commit` for a keyspace with indexes, so that each commit also updates the indexes.
+ */
 export class IndexedWrites {
   readonly #set: IndexSet
 
@@ -106,8 +108,8 @@ export class IndexedWrites {
           : planner.afterReading(attempt > 0))
       } catch (error) {
         if (!hasCode(error, 'not-unique')) throw error
-        // If the write's own comparisons fail, it would not have stored the duplicate value, so report that failure
-        // instead.
+        // Report a failure of the write's own comparisons in preference to `not-unique`, because such a write would not
+        // have stored the duplicate value.
         const found = (await call.get(comparisons.map(({ key }) => key))).map(({ version }) => version)
         if (comparisons.every(({ version }, i) => found[i] === version)) throw error
         return (await receipt?.read(call)) ?? { committed: false, found }
@@ -174,7 +176,8 @@ class Receipt {
       fingerprint: number
       existed: boolean[]
     }
-    // The receipt was written by the same commit as the rows, so it has their version.
+    // A retry of the same write gets the stored result. That result was written in the same commit as the rows, so its
+    // version is also theirs.
     if (fingerprint === this.#fingerprint) return { committed: true, version: stored.version, existed }
     return refuseArgument(
       `the idempotency key ${JSON.stringify(this.#name)} was already used for a different write`,

@@ -38,7 +38,7 @@ export interface IndexListOptions<By = IndexValue> extends IndexRange<By>, Index
   readonly limit?: number | undefined
   /** The `next` token of the previous page. */
   readonly after?: string | undefined
-  /** As in `keyspace.list`. */
+  /** Receives the rows whose value cannot be decoded, as in `keyspace.list`. */
   readonly onUnreadable?: OnUnreadable | undefined
 }
 
@@ -54,17 +54,25 @@ export type IndexEntry<Value> =
   | { readonly exists: false; readonly key: undefined; readonly value: undefined; readonly version: Version }
 
 export interface IndexState {
-  /** `outdated` means that the store has a higher `version` of the index than this process declares. */
+  /**
+   * The state of the index. `outdated` means that the store has a higher `version` of it than this process declares.
+   */
   readonly state: 'building' | 'ready' | 'outdated'
   /** While the index is being built, the number of rows that the build has scanned. */
   readonly scannedRows: number | undefined
-  /** The keys of up to 100 rows that were written without the index and cannot be added to it. The log has the reasons. */
+  /**
+   * The keys of up to 100 rows that were written without updating this index and cannot be added to it. The log has the
+   * reasons.
+   */
   readonly skipped: readonly string[]
   /** For up to 100 values that several rows have in a ready unique index, the keys of up to 10 of those rows. */
   readonly duplicates: readonly (readonly string[])[]
 }
 
-/** How an index joins an attempt of `dure.transact`. The attempt holds this as its `[internal]` member. */
+/**
+ * Returns what an index needs to read inside an attempt of `dure.transact`, so that the commit validates those reads.
+ * The transaction object holds this function as its `[internal]` member.
+ */
 export type JoinIndexRead = (set: IndexSet) => { readonly call: IndexCall; readonly reads: TransactionReads }
 
 const readNames: Names<IndexReadOptions> = { ...callNames, tx: true }
@@ -84,7 +92,10 @@ const misplaced = {
   consistency: 'an index is always read with strong consistency',
 }
 const SKIPPED_KEYS_MAX = 100
-/** How often `get` reads again when it finds only an entry whose row has changed; another row may have taken the value. */
+/**
+ * Maximum number of reads by `get` while it finds only an index entry whose row has changed. It reads again because
+ * another row may have taken the value.
+ */
 const GET_ATTEMPTS = 3
 
 /**
@@ -111,7 +122,10 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     this.#index = index
   }
 
-  /** Finds the row with a value of a unique index. Throws `not-unique` if a foreign write has created a duplicate. */
+  /**
+   * Finds the row with this value in a unique index. Throws `not-unique` if a writer that does not maintain the index
+   * has created a duplicate.
+   */
   async get(value: By, options: IndexReadOptions = {}): Promise<IndexEntry<Value>> {
     checkNames('the options', options, readNames, misplaced)
     const { where } = this.#set.space

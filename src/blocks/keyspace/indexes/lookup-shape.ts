@@ -6,8 +6,9 @@ import type { IndexSet } from './index-set.ts'
 import { isCompound, VALUES_FROM, VALUES_TO } from './index-value.ts'
 
 /**
- * Explains an empty read that looked for a single value where all values are arrays, or the reverse. It is a warning and
- * not an error, because `by` may return both shapes, and the index may just have none of one shape yet.
+ * Logs a warning if a lookup found nothing because it asked for a single value where all index values are arrays, or
+ * the reverse. It is not an error, because `by` may return both shapes, and the index may just have none of one shape
+ * yet.
  */
 export async function warnOfWrongShape(
   { space: { context, layout, where }, shapeChecked }: IndexSet,
@@ -21,7 +22,8 @@ export async function warnOfWrongShape(
   const id = `${index} ${isArray}`
   if (shapeChecked.has(id)) return
   const at = (position: string): Uint8Array => layout.entry(slotOf(index, position))
-  // Arrays sort last, so the entry at one end shows whether any value has the given shape.
+  // Arrays sort after single values, so the last index entry shows whether any value is an array, and the first whether
+  // any is not.
   const [entry] = await call.range(
     { from: at(VALUES_FROM), to: at(VALUES_TO) },
     { limit: 1, reverse: isArray },

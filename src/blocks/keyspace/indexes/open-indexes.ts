@@ -46,7 +46,7 @@ export async function dropUndeclaredIndex(
     const found = `keyspace ${keyspace} declares the index ${name}, and would build it again`
     refuseArgument(found, 'remove it from `indexes` first; to rebuild it, raise its `version` instead')
   }
-  // A drop reads no rows.
+  // Dropping an index decodes no rows, so `read` can be a stub.
   const space = { ...spaceOf(context, keyspace), declared: new Map(), read: () => undefined }
   return dropIndex(space, name, new IndexCall(space.context, space.where, options))
 }

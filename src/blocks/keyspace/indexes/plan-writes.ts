@@ -27,7 +27,7 @@ import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspac
 import { Repair } from './repair.ts'
 import { rowOperations } from './row-change.ts'
 
-/** What a commit must add to its own writes, so that the indexes stay correct. */
+/** The comparisons and operations that a commit must add to its own writes, so that the indexes stay correct. */
 export interface IndexChanges {
   readonly comparisons: Comparison[]
   readonly ranges: RangeComparison[]
@@ -37,25 +37,33 @@ export interface IndexChanges {
 interface RowWrite {
   readonly key: Binary
   readonly bytes: Uint8Array | undefined
-  /** Decoded from `bytes`, so that `by` sees the same value as in a build or a repair. */
+  /**
+   * The row's value, decoded from `bytes`, so that the index function `by` sees the same value as in an index build or
+   * repair.
+   */
   readonly value: unknown
   readonly expiry: Expiry
 }
 
-/** A value that a write needs in a unique index. */
+/** A value that a written row will have in a unique index, and that no other row may therefore have. */
 interface UniqueClaim {
   readonly index: DeclaredIndex
   readonly slot: Slot
   readonly write: RowWrite
 }
 
-/** The entries of each written row after the commit, and the unique values among them. */
+/**
+ * The index entries that each written row will have after the commit, and the values among them that must be unique.
+ */
 interface Slots {
   readonly slots: readonly Slot[][]
   readonly claims: readonly UniqueClaim[]
 }
 
-/** What a row has before the commit. `version` is that of its record. */
+/**
+ * The index metadata of a row before the commit. `version` is the version of `record`, which lists the row's index
+ * entries.
+ */
 interface RowState {
   readonly record: RowRecord
   readonly version: Version
@@ -64,12 +72,21 @@ interface RowState {
 
 const NEW_ROW: RowState = { record: NO_RECORD, version: absent, isMarked: false }
 
-/** The first write waits this long for the build of a unique index, which usually makes a scan unnecessary. */
+/**
+ * How long the first write waits for a unique index to be built. Once it is, the write need not scan the rows to check
+ * uniqueness.
+ */
 const UNIQUE_BUILD_WAIT_MS = 1_000
-/** While a unique index is being built, a write checks its values against the rows, if there are at most this many. */
+/**
+ * While a unique index is being built, a write checks uniqueness by scanning the keyspace, if it has at most this many
+ * rows.
+ */
 const UNIQUE_SCAN_ROWS_MAX = 1_000
 
-/** A range read with a small limit shares its request with others on some engines. */
+/**
+ * The number of index entries that one unique value is expected to have at most. The first read is limited accordingly,
+ * because some engines batch range reads with a small limit into one request.
+ */
 const USUAL_HOLDERS_MAX = 4
 
 /** Plans the index changes for puts and deletes of one keyspace. */
@@ -94,7 +111,7 @@ export class WritePlanner {
       const key = restOf(operation.key, prefix)
       const excessBytes = layout.mark(key).length - limits.keyBytesMax
       if (operation.kind === 'delete') {
-        // A row with a longer key has no entries.
+        // A key that is too long to be indexed has no index entries, so its deletion needs no index changes.
         if (excessBytes <= 0) writes.push({ key, bytes: undefined, value: undefined, expiry: {} })
         continue
       }
@@ -110,7 +127,9 @@ export class WritePlanner {
     return new WritePlanner(set, writes, call)
   }
 
-  /** Plans without reading, on the assumption that the rows are new and their unique values are free. */
+  /**
+   * Plans the index changes without reading, on the assumption that the rows are new and their unique values are free.
+   */
   async assumingInsert(): Promise<IndexChanges> {
     const catalog = await this.#catalog()
     const { slots, claims } = this.#slots(catalog)
@@ -126,8 +145,9 @@ export class WritePlanner {
   }
 
   /**
-   * Reads the records of the rows, and plans. Throws `not-unique`. Unless `repairsFirst`, it assumes that no foreign write
-   * awaits its repair, and that no other row has a claimed value; the commit fails otherwise.
+   * Reads the index metadata of the written rows, and plans the index changes. Throws `not-unique`. Unless
+   * `repairsFirst` is set, it assumes that all rows are indexed and that no other row has one of the new unique values;
+   * if that is wrong, the commit fails its comparisons.
    */
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
@@ -184,8 +204,9 @@ export class WritePlanner {
   }
 
   /**
-   * Builds the comparison of a unique value's entries without reading them. It assumes that at most one of the written
-   * rows has the value, and that its entry has the same version as the row's record, as it usually does.
+   * Builds the range comparison that guards a unique value, without reading the value's index entries. It assumes that
+   * at most one of the written rows has the value, and that its entry has the same version as the row's index metadata,
+   * as it usually does.
    */
   #assumedHolders(slot: Slot, rows: readonly RowState[]): RangeComparison {
     const { layout } = this.#space
@@ -224,7 +245,10 @@ export class WritePlanner {
     return { slots, claims: [...claims.values()] }
   }
 
-  /** Requires that no foreign write (one that did not maintain the indexes) awaits repair: it may hold any value. */
+  /**
+   * Returns comparisons that fail if any row was written without updating the indexes and has not been reindexed yet,
+   * because such a row may have any unique value.
+   */
   #noForeignWrites(claims: readonly UniqueClaim[]): RangeComparison[] {
     if (claims.length === 0) return []
     const { layout } = this.#space
@@ -239,7 +263,10 @@ export class WritePlanner {
     return { ...range, rows: rows.map(({ key, version }) => ({ key, version })) }
   }
 
-  /** Throws `not-unique` if another row has a claimed value. Returns false after it has removed stale entries. */
+  /**
+   * Checks that no other row has one of the unique values being written, and throws `not-unique` otherwise. Returns
+   * false if it has removed stale index entries, so that the caller must read again.
+   */
   async #areFree(
     claims: readonly UniqueClaim[],
     ranges: readonly RangeComparison[],
@@ -270,8 +297,9 @@ export class WritePlanner {
   }
 
   /**
-   * Throws `not-unique` if a row that the build may not have reached has a claimed value. A row that is written after
-   * the scan gets an entry, a pending entry or a mark, and the commit compares all three.
+   * Scans the rows of a keyspace whose unique index is still being built, and throws `not-unique` if one has a value
+   * that is being written. A row that is written after the scan gets an index entry, or a marker that it is not indexed
+   * yet (a pending entry or a change mark), and the commit's comparisons detect all three.
    */
   async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
     const claims = this.#claimsToScan(catalog, all)
@@ -312,7 +340,7 @@ export class WritePlanner {
       const value = indexValueOf(space, index, key, await space.read(textOfBinary(key), bytes))
       return value === undefined ? undefined : slotOf(index.name, value)
     } catch {
-      // The row cannot be indexed. The repair or the build reports it.
+      // Treat a row that cannot be indexed as having no index value. The index build or a later repair reports it.
       return undefined
     }
   }
@@ -328,7 +356,10 @@ export class WritePlanner {
 
 const emptyRange = (prefix: Uint8Array): RangeComparison => ({ ...prefixRange(prefix), rows: [] })
 
-/** Explains the limit of a commit in terms of rows, because the caller does not see the index operations. */
+/**
+ * Throws if a commit has too many operations once the index operations are added. The message explains the limit in
+ * terms of rows, because the caller does not see the index operations.
+ */
 export function checkIndexedCommitSize(operationCount: number): void {
   if (operationCount <= limits.commitOperationsMax) return
   refuseArgument(

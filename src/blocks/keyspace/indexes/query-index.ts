@@ -13,7 +13,10 @@ import { isCurrent } from './keyspace-index.ts'
 import { warnOfWrongShape } from './lookup-shape.ts'
 import { type Hit, hitOf, IndexRead, sortHits } from './read-index.ts'
 
-/** Runs a query in the order of an index. While the index is incomplete, a scan gives the same pages and tokens. */
+/**
+ * Runs a query in the order of an index. While the index is incomplete, it scans the keyspace instead, which gives the
+ * same pages and page tokens.
+ */
 export async function queryIndex<Value>(
   set: IndexSet,
   index: DeclaredIndex,
@@ -44,7 +47,8 @@ export async function queryIndex<Value>(
   const call = set.call(reading)
   const load = (): Promise<Catalog | undefined> =>
     set.load(call).catch((error: unknown) => {
-      // A reader scans until a writer has stored the index, as it does during the build.
+      // A read-only user cannot store the index definition. Until a writer has, the query scans the keyspace, as it
+      // does while the index is being built.
       if (error instanceof IndexNotStoredError) return undefined
       throw error
     })

@@ -23,20 +23,25 @@ export interface Hit {
 
 export interface ReadRequest {
   readonly bounds: Bounds
-  /** The number of hits that the caller needs. */
+  /** The number of matching rows that the caller needs. */
   readonly count: number
   readonly where?: ((entry: ListedEntry<unknown>) => boolean) | undefined
   readonly onUnreadable?: OnUnreadable | undefined
 }
 
-/** The reads of `dure.transact`, which its commit validates. */
+/**
+ * The read methods that an index uses inside `dure.transact`. The transaction commits only if their results are
+ * unchanged.
+ */
 export interface TransactionReads {
-  /** The first `limit` rows of a range. Only the part of the range up to the last of them is validated. */
+  /**
+   * Reads the first `limit` rows of a range. The commit validates only the part of the range up to the last of them.
+   */
   range(
     range: KeyRange,
     options: { readonly limit: number; readonly reverse: boolean },
   ): Promise<readonly StoredRow[]>
-  /** Rows of the keyspace, including the transaction's own writes. */
+  /** Reads rows of the keyspace, including the transaction's own writes. */
   rows(keys: readonly string[]): Promise<readonly Stored[]>
   /** Makes the commit fail unless a key has the version of `comparison`. */
   require(comparison: Catalog['comparison']): void
@@ -78,7 +83,10 @@ export class IndexRead {
     this.#tx = tx
   }
 
-  /** Returns the first hits in order. The caller must then check that the definitions have not changed. */
+  /**
+   * Returns the first matching rows in index order. The caller must then check that the index definitions have not
+   * changed.
+   */
   async run(request: ReadRequest): Promise<Hit[]> {
     const { bounds, count, where } = request
     const isWanted = (hit: Hit | undefined): hit is Hit =>
@@ -101,13 +109,14 @@ export class IndexRead {
       hits = sortHits([...hits, ...found.filter(isWanted)], bounds).slice(0, count)
       if (positions.length < limit) break
       rest = boundsAfter(rest, positions.at(-1)!)
-      // If the last hit sorts after the entries read so far, unread entries may still come before it, so keep reading.
+      // A row is sorted by its current value, which may lie beyond the index entries read so far. Stop only if no
+      // unread entry can come before the last result.
       if (hits.length === count && !isWithin(rest, hits.at(-1)!.position)) break
     }
     return hits
   }
 
-  /** The keys of the rows whose entries may be missing. */
+  /** Returns the keys of the rows that may be missing from the index, which the read must therefore check directly. */
   async #keysWithoutEntries(): Promise<Set<Binary>> {
     const { layout } = this.#space
     const keys = await this.#repair.foreignWrites([this.#index])
@@ -127,7 +136,8 @@ export class IndexRead {
   async #positions({ from, to, reverse }: Bounds, limit: number): Promise<Binary[]> {
     const { layout } = this.#space
     const prefix = layout.entry(slotOf(this.#index.name, ''))
-    // No entry is longer than a key, so a longer bound can be cut without changing the result.
+    // Truncate each bound to one byte more than the maximum key length. No index entry is that long, so the result is
+    // the same.
     const bound = (position: Binary) =>
       layout.entry(slotOf(this.#index.name, position)).subarray(0, limits.keyBytesMax + 1)
     const range = { from: bound(from), to: bound(to) }
@@ -172,11 +182,15 @@ export class IndexRead {
           stale.push({ slot: slotOf(this.#index.name, value), key })
       }
     }
-    // Removing an entry that a transaction has read would make that transaction conflict.
+    // Delete stale index entries only outside a transaction. Deleting an entry that the transaction has read would make
+    // it conflict.
     if (this.#tx === undefined) await this.#repair.staleEntries(stale)
   }
 
-  /** Throws `invalid` if the entry was computed from the row's current value, so that `by` must have changed. */
+  /**
+   * Returns whether an index entry is out of date with its row. Throws `invalid` if the row is unchanged but now gives
+   * another index value, which means that the index function `by` was changed.
+   */
   async #isStale(value: Binary, key: Binary, row: Stored, stored: Stored): Promise<boolean> {
     const [space, { name, version }] = [this.#space, this.#index]
     const { checksum: indexed, slots } = decodeRecord(stored)
@@ -186,7 +200,8 @@ export class IndexRead {
     try {
       current = await space.read(textOfBinary(key), row.value)
     } catch {
-      // `onUnreadable` has received the row. Its entry stays for the processes that can read it.
+      // This process cannot decode the row, and `onUnreadable` has been told. Keep its index entry for processes that
+      // can.
       return false
     }
     if (indexValueOf(space, this.#index, key, current) === value) return false
@@ -206,7 +221,9 @@ function split(position: Binary): {
   return { position, value: position.slice(0, end), key: position.slice(end) }
 }
 
-/** Places a row in an index. Undefined if the index leaves it out, or if it cannot be indexed. */
+/**
+ * Computes the position of a row in an index. Undefined if the index leaves the row out, or if it cannot be indexed.
+ */
 export function hitOf(
   space: IndexedKeyspace,
   index: DeclaredIndex,

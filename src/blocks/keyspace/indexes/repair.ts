@@ -14,14 +14,18 @@ import { type Binary, bytesOf, textOfBinary, toBinary } from './index-value.ts'
 import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
 import { rowOperations } from './row-change.ts'
 
-/** Three keys are read for each row, and all must come from one snapshot. */
+/**
+ * Rows repaired per batch. The batch is small because three keys are read for each row, and all must come from one
+ * snapshot.
+ */
 const BATCH_ROWS = 40
 const PARALLEL_BATCHES = 8
 const PAGE_ROWS = BATCH_ROWS * PARALLEL_BATCHES
 
 /**
- * Why rows are repaired. A `build` checks for duplicates at its end instead of for each row. A `verify` has no marks to
- * identify the rows that were written.
+ * Why rows are being reindexed. `repair`: they are marked as out of date. `build`: the index is being built, and
+ * duplicates are checked at the end instead of for each row. `verify`: all rows are checked, because nothing records
+ * which ones were written.
  */
 type Purpose = 'repair' | 'build' | 'verify'
 
@@ -33,7 +37,7 @@ interface RowRepair {
   readonly claimed: readonly { readonly index: DeclaredIndex; readonly value: Binary }[]
 }
 
-/** Brings the entries of rows up to date with their stored values, under one version of the definitions. */
+/** Brings the index entries of rows up to date with their stored values, under one version of the index definitions. */
 export class Repair {
   readonly #space: IndexedKeyspace
   readonly #catalog: Catalog
@@ -47,14 +51,15 @@ export class Repair {
   }
 
   /**
-   * Repairs the rows that were written without maintaining `indexes`. Returns the keys of those that remain, because of a
-   * conflict or because this process may not write.
+   * Reindexes the rows that were written without maintaining `indexes`. Returns the keys of those that remain out of
+   * date, because of a conflict or because this process may not write.
    */
   async foreignWrites(indexes: readonly DeclaredIndex[]): Promise<Set<Binary>> {
     const { context, layout, name } = this.#space
     const left = new Set<Binary>()
     await context.store.syncChangeMarks?.(name, this.#call.options())
-    // Change marks are scanned before pending entries, because another process may turn a mark into a pending entry.
+    // Unindexed rows are flagged by a change mark or by a pending index entry. Scan the marks first: another process
+    // may turn a mark into a pending entry, and the reverse order could miss that row.
     const prefixes = [layout.mark(''), ...indexes.map((index) => layout.entry(slotOf(index.name, PENDING)))]
     for (const prefix of prefixes) {
       for await (const keys of this.keysUnder(prefix)) {
@@ -67,15 +72,15 @@ export class Repair {
     return left
   }
 
-  /** Repairs rows, and returns the keys of those that had a conflict. */
+  /** Updates the index entries of these rows, and returns the keys of those that had a conflict. */
   async rows(keys: readonly Binary[], purpose: Purpose = 'repair'): Promise<Binary[]> {
     const batches = chunksOf(keys, BATCH_ROWS).map((batch) => this.#batch(batch, purpose))
     return (await Promise.all(batches)).flat()
   }
 
   /**
-   * Removes entries that disagree with their rows, if this process may write. Such an entry may be missing from the
-   * record of its row, because the two expire separately.
+   * Removes index entries that disagree with their rows, if this process may write. The row's index metadata may no
+   * longer list such an entry, because the two expire separately.
    */
   async staleEntries(entries: readonly { readonly slot: Slot; readonly key: Binary }[]): Promise<void> {
     const { context, layout } = this.#space
@@ -98,7 +103,9 @@ export class Repair {
     }
   }
 
-  /** Yields the keys under a prefix, without it, a page at a time. Each page is a snapshot of its own. */
+  /**
+   * Yields the keys under a prefix, with the prefix removed, a page at a time. Each page is read from its own snapshot.
+   */
   async *keysUnder(prefix: Uint8Array, after?: Binary): AsyncIterable<Binary[]> {
     const { to } = prefixRange(prefix)
     for (let last = after; ; ) {
@@ -112,7 +119,8 @@ export class Repair {
   }
 
   /**
-   * Verifies every row. This handles the change mark with an empty key, which means that any row may have been written.
+   * Checks and repairs the index entries of every row. This is needed when the keyspace-wide change mark (the one with
+   * an empty key) is set, which means that any row may have been written without updating the indexes.
    */
   async #verifyAll(left: Set<Binary>): Promise<void> {
     const { context, layout } = this.#space
@@ -134,7 +142,8 @@ export class Repair {
     try {
       return this.#isForbidden ? undefined : await write()
     } catch (error) {
-      // A reader without write access merges the unrepaired rows in memory.
+      // Without write access, stop trying to repair index entries. The read checks the unrepaired rows in memory
+      // instead.
       if (!hasCode(error, 'forbidden')) throw error
       this.#isForbidden = true
       return undefined
@@ -162,7 +171,9 @@ export class Repair {
     return (await Promise.all(commits.map((repairs) => this.#commit(repairs)))).flat()
   }
 
-  /** Commits repairs together. After a conflict it commits those whose rows have not changed. */
+  /**
+   * Commits the index repairs of several rows together. After a conflict it commits those whose rows have not changed.
+   */
   async #commit(repairs: readonly RowRepair[]): Promise<Binary[]> {
     const comparisons = [this.#catalog.comparison, ...repairs.flatMap((repair) => repair.comparisons)]
     const operations = repairs.flatMap((repair) => repair.operations)
@@ -207,7 +218,10 @@ export class Repair {
     }
   }
 
-  /** A row that cannot be indexed is reported and skipped, so that it does not block the other rows. */
+  /**
+   * Computes the index values of a row. A row that cannot be indexed is reported and skipped, so that it does not block
+   * the other rows.
+   */
   async #valuesOf(key: Binary, bytes: Uint8Array): Promise<{ index: DeclaredIndex; value: Binary }[]> {
     const values: { index: DeclaredIndex; value: Binary }[] = []
     let row: Promise<unknown> | undefined

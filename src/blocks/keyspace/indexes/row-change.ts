@@ -17,10 +17,13 @@ export interface RowChange {
   readonly key: Binary
   /** The value of the row after the commit; undefined if it will not exist. */
   readonly bytes: Uint8Array | undefined
-  /** Its entries in the indexes that this process knows. */
+  /** The row's entries after the commit, in the indexes that this process can compute. */
   readonly slots: readonly Slot[]
   readonly before: RowRecord
-  /** Whether the row was written since `before`. All its entries are then written again, because its expiry may differ. */
+  /**
+   * Whether the row was written since its index metadata (`before`) was stored. All its index entries are then written
+   * again, because its expiry may differ.
+   */
   readonly isWritten: boolean
   readonly isMarked: boolean
   readonly expiry?: Expiry
@@ -28,7 +31,7 @@ export interface RowChange {
 
 const EMPTY = new Uint8Array()
 
-/** Returns the operations that bring the entries and the record of one row up to date. */
+/** Returns the operations that update one row's index entries, and its index metadata, which lists those entries. */
 export function rowOperations(layout: IndexLayout, catalog: Catalog, change: RowChange): Operation[] {
   const { key, bytes, before, isWritten, expiry } = change
   const slots = bytes === undefined ? [] : [...change.slots, ...unknownSlots(catalog, change)]
@@ -36,26 +39,30 @@ export function rowOperations(layout: IndexLayout, catalog: Catalog, change: Row
   for (const slot of before.slots)
     if (!slots.includes(slot)) operations.push({ kind: 'delete', key: layout.entry(slot, key) })
   for (const slot of slots) {
-    // While an index is built, a record may still list the deleted entry of a dropped index with the same name.
+    // While an index is being built, always write the entry. The row's metadata may list it although it was deleted
+    // with a dropped index of the same name.
     const isBuilding = catalog.find(indexOfSlot(slot))?.state === 'building'
     if (isWritten || !before.slots.includes(slot) || isBuilding)
       operations.push({ kind: 'put', key: layout.entry(slot, key), value: EMPTY, ...expiry })
   }
   if (!isWritten && operations.length === 0) return operations
-  // An operation on the record also tells the engine not to mark the row.
+  // Writing or deleting the row's index metadata also tells the engine that this commit maintains the indexes, so that
+  // it does not mark the row as unindexed.
   if (bytes === undefined || slots.length === 0) operations.push({ kind: 'delete', key: layout.record(key) })
   else {
     const value = encodeRecord({ checksum: checksum(bytes), slots })
     operations.push({ kind: 'put', key: layout.record(key), value, ...expiry })
   }
   if (change.isMarked) operations.push({ kind: 'delete', key: layout.mark(key) })
-  // A key can be too long even for an entry without a value. Such a row has been rejected or reported already.
+  // Drop operations whose key is too long, which can happen even for an entry without an index value. Such a row has
+  // already been rejected or reported.
   return operations.filter((operation) => operation.key.length <= limits.keyBytesMax)
 }
 
 /**
- * In an index that this process cannot compute, the row keeps its old entry and gets a pending one. Removing the old
- * entry would hide the row from a reader that has already read the pending entries.
+ * Returns the row's entries in the indexes that this process cannot compute. A written row keeps its old entry there,
+ * and gets a pending entry, which flags it for reindexing. Removing the old entry would hide the row from a reader that
+ * has already read the pending entries.
  */
 function unknownSlots({ unknown }: Catalog, { before, isWritten }: RowChange): Iterable<Slot> {
   const kept = before.slots.filter((slot) => unknown.includes(indexOfSlot(slot)))

@@ -42,7 +42,7 @@ export class Order {
     return { key, values: this.#fields.map(({ path }) => sortValueOf(fieldOf(value, path))) }
   }
 
-  /** Entries without a field come last in both directions. */
+  /** Compares two entries in this sort order. Entries that lack a sort field come last in both directions. */
   compare(left: Position, right: Position): number {
     for (const [i, { sign }] of this.#fields.entries()) {
       const [a = null, b = null] = [left.values[i], right.values[i]]
@@ -70,7 +70,7 @@ function parseToken(token: string): readonly unknown[] {
   try {
     return [...JSON.parse(Buffer.from(token, 'base64url').toString())]
   } catch {
-    // The caller rejects the empty result as an invalid token.
+    // A token that cannot be parsed gives an empty array, which the caller rejects as an invalid token.
     return []
   }
 }

@@ -9,7 +9,7 @@ import type { ListedEntry, ListOptions } from '../list-options.ts'
 import type { OnUnreadable } from '../unreadable-entry.ts'
 import { fieldOf, Order, type Position } from './order.ts'
 
-/** An index of a keyspace: its name, or its name and a part of it. */
+/** The index that a query reads: its name, or its name with a range of index values. */
 export type QueryIndex<Indexes = Record<string, IndexValue>> = {
   [Name in keyof Indexes & string]: Name | ({ readonly name: Name } & IndexRange<Indexes[Name]>)
 }[keyof Indexes & string]
@@ -83,7 +83,7 @@ const misplaced = {
   reverse: 'use `sort`, as in createdAt:desc, or `index: { name, reverse: true }`',
 }
 
-/** Scans the entries once, and holds at most two pages in memory. */
+/** Runs a query by scanning the entries once. It holds at most two pages of results in memory. */
 export async function runQuery<Value>(
   list: List<Value>,
   options: AnyQuery<Value>,
@@ -115,7 +115,9 @@ export async function runQuery<Value>(
   }
 }
 
-/** Rejects a promise, which would always be truthy. */
+/**
+ * Interprets the result of a `where` filter. Throws for a promise (from an async filter), which would always be truthy.
+ */
 export const isMatch = (result: unknown): boolean =>
   result instanceof Promise
     ? refuseArgument('where returned a promise', 'pass a synchronous function')

@@ -4,12 +4,14 @@ import { rowKey } from '../job-rows.ts'
 import { addDuration, addHistogram, type Histogram } from './histogram.ts'
 
 export const MINUTE_MS = 60_000
-/** How many minutes are kept, including the current one. */
+/** How many minutes of queue statistics are kept, including the current one. */
 export const MINUTES = 60
-/** A minute has at most this many rows. Writers spread over them after a conflict. */
+/**
+ * Maximum number of statistics rows per queue and minute. After a write conflict, a worker picks one of them at random.
+ */
 export const SHARDS = 8
 const KEYS_PER_ROW = 20
-/** A tally that counts this many keys forgets the less busy half. */
+/** Maximum number of job keys counted in memory. At this size, a tally forgets the half with the fewest attempts. */
 const KEYS_IN_MEMORY_MAX = 1_000
 
 /** An attempt whose handler has returned or failed. */
@@ -42,7 +44,10 @@ export const activityKey = (queue: string, minute: number, shard: number): Uint8
 
 export const minuteOfKey = (key: Uint8Array): number => Number.parseInt(text(key).split('\0')[3]!, 16)
 
-/** Sums of attempts. Its size is bounded, and two tallies can be merged. */
+/**
+ * Statistics of a set of job attempts: counts, latency histograms and the busiest job keys. Its size is bounded, and
+ * two tallies can be merged.
+ */
 export class ActivityTally {
   done = 0
   failed = 0
@@ -58,7 +63,9 @@ export class ActivityTally {
     if (key !== undefined) this.#addKey(key, isFailed ? 0 : 1, isFailed ? 1 : 0)
   }
 
-  /** Adds the value of a row. Throws `corrupt` if `encode` did not write it. */
+  /**
+   * Adds the statistics from a stored row to this tally. Throws `corrupt` if the value was not produced by `encode`.
+   */
   merge(value: Uint8Array): this {
     try {
       const { done, failed, wait, run, keys } = JSON.parse(text(value)) as StoredTally
@@ -81,7 +88,10 @@ export class ActivityTally {
     return utf8(JSON.stringify(stored))
   }
 
-  /** The counts are lower bounds, because a key that is forgotten starts again from zero. */
+  /**
+   * Returns the job keys with the most attempts. Their counts are lower bounds, because a key that was dropped to bound
+   * memory starts again from zero.
+   */
   busiestKeys(count: number): KeyActivity[] {
     return [...this.#keys.values()]
       .sort((left, right) => right.done + right.failed - left.done - left.failed)

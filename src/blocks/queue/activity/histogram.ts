@@ -1,7 +1,10 @@
 /** Each bucket is 19% wider than the one before, so a quantile is within 10% of the true value. */
 const BUCKETS_PER_DOUBLING = 4
 
-/** Counts of durations by bucket number. Bucket 0 has those under a millisecond. The numbering is stored, so it is fixed. */
+/**
+ * Counts of durations by bucket number. Bucket 0 has those under a millisecond. Histograms are stored, so the bucket
+ * numbering must not change.
+ */
 export type Histogram = Record<number, number>
 
 export function addDuration(histogram: Histogram, durationMs: number): void {
@@ -15,7 +18,7 @@ export function addHistogram(sum: Histogram, other: Histogram): void {
 
 /** The middle of the bucket that contains the quantile, or undefined for an empty histogram. */
 export function quantileMs(histogram: Histogram, quantile: number): number | undefined {
-  // Integer keys are listed in ascending order.
+  // The buckets need no sorting, because `Object.entries` lists integer keys in ascending order.
   const buckets = Object.entries(histogram)
   let remaining = quantile * buckets.reduce((sum, [, count]) => sum + count, 0)
   for (const [bucket, count] of buckets) {

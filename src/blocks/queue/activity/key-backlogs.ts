@@ -5,7 +5,10 @@ import { decodeJobOrError, partRange, positionOf } from '../job-rows.ts'
 import { groupKey, Section } from '../keys/group-rows.ts'
 
 const ROWS_MAX = 5_000
-/** The scan skips the rest of a key after this many jobs, so that one key does not hide all others. */
+/**
+ * Maximum number of jobs counted per job key. The rest are skipped, so that one key's backlog does not use up the whole
+ * scan.
+ */
 const JOBS_PER_KEY_MAX = 1_000
 /** An upper bound of the size of a job's metadata. */
 const METADATA_BYTES_MAX = 65_536
@@ -31,7 +34,7 @@ interface Counted {
   isPartial: boolean
 }
 
-/** Finds the `count` keys with the most waiting and delayed jobs, among the first 5,000 rows of all keys. */
+/** Finds the `count` job keys with the most waiting and delayed jobs. It scans at most 5,000 rows in total. */
 export async function readKeyBacklogs(
   store: KeyValueStore,
   queue: string,
@@ -69,7 +72,10 @@ export async function readKeyBacklogs(
   return { keys: named.flat(), isPartial: rows === ROWS_MAX }
 }
 
-/** Only the jobs of a key contain its name. Returns undefined if it has none left. */
+/**
+ * Looks up the job key that has this hash by reading one of its jobs, the only rows that contain the key itself.
+ * Returns undefined if it has no jobs left.
+ */
 async function keyOfHash(
   store: KeyValueStore,
   queue: string,
@@ -82,7 +88,7 @@ async function keyOfHash(
   }
   for await (const row of store.range(range, { ...options, limit: 1, valueBytesMax: METADATA_BYTES_MAX })) {
     const job = decodeJobOrError(row)
-    // A worker reports a malformed row, and dead-letters it.
+    // Skip a malformed row here. A worker reports it and dead-letters it.
     if (!(job instanceof Error)) return job.group
   }
   return undefined

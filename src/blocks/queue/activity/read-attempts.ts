@@ -10,7 +10,7 @@ import {
 } from './activity-tally.ts'
 import { type Histogram, quantileMs } from './histogram.ts'
 
-/** Each is within 10% of the true value, and 0 if that is under a millisecond. */
+/** Latency percentiles. Each is within 10% of the true value, and 0 if that is under a millisecond. */
 export interface Latency {
   readonly medianMs: number
   readonly p95Ms: number
@@ -30,11 +30,14 @@ export interface RecentAttempts {
   /** The last 60 minutes, oldest first. An attempt belongs to the minute in which it ended. */
   readonly minutes: readonly (ActivitySummary & { readonly startAtMs: number })[]
   readonly total: ActivitySummary
-  /** The keys with the most attempts, with lower bounds of their counts. */
+  /** The job keys with the most attempts. Their counts are lower bounds. */
   readonly busiestKeys: readonly KeyActivity[]
 }
 
-/** Reads what all workers of a queue have done in the last hour. Its cost does not depend on their number. */
+/**
+ * Reads the statistics of all job attempts on a queue in the last hour. Its cost does not depend on the number of
+ * workers.
+ */
 export async function readAttempts(
   { store, runtime }: BlockContext,
   queue: string,

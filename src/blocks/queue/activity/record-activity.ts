@@ -12,12 +12,15 @@ import {
   SHARDS,
 } from './activity-tally.ts'
 
-/** The jitter keeps workers that started together from writing together. */
+/**
+ * The range of the random delay before queue statistics are written. The jitter keeps workers that started together
+ * from writing at the same time.
+ */
 const FLUSH_DELAY_MS = { min: 5_000, max: 10_000 } as const
-/** Statistics may delay a shutdown by no more than this. */
+/** Maximum time that a shutdown waits for queue statistics to be written. */
 const CLOSE_TIMEOUT_MS = 1_000
 
-/** The recorders of each client that have something to write, by queue. */
+/** For each client, the recorders that hold unwritten queue statistics, by queue name. */
 const recorders = new WeakMap<Monitor, Map<string, ActivityRecorder>>()
 
 /** Counts an attempt in memory. It is stored within 10 seconds, by `flushActivity`, or when the client closes. */
@@ -46,7 +49,7 @@ class ActivityRecorder {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #onIdle: () => void
-  /** The sums that are not stored yet, by minute. */
+  /** The attempt statistics that are not stored yet, by minute. */
   readonly #pending = new Map<number, ActivityTally>()
   #timer: Timer | undefined
   #flushing: Promise<void> = Promise.resolve()
@@ -63,7 +66,7 @@ class ActivityRecorder {
     this.#schedule()
   }
 
-  /** Stores the pending sums, and waits a second at most. Never rejects. */
+  /** Writes the statistics that are not stored yet, and waits at most a second for that. Never rejects. */
   close({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number } = {}): Promise<void> {
     const waitMs = Math.min(timeoutMs, CLOSE_TIMEOUT_MS)
     return new Promise((resolve) => {
@@ -102,7 +105,10 @@ class ActivityRecorder {
     return this.#flushing
   }
 
-  /** Sums that were certainly not stored return to `#pending`. Others are dropped, so that nothing counts twice. */
+  /**
+   * Adds one minute's statistics to a stored row. After a failure they return to `#pending` only if they were certainly
+   * not stored. Otherwise they are dropped, so that nothing counts twice.
+   */
   async #store(minute: number, sums: Uint8Array, timeoutMs: number): Promise<void> {
     const { store, runtime } = this.#context
     const ttlMs = Math.ceil((minute + MINUTES) * MINUTE_MS - runtime.clock.wallMs())
@@ -124,7 +130,7 @@ class ActivityRecorder {
       }
     } catch (err) {
       const where = `queue ${this.#queue}`
-      // Workers report an outage themselves.
+      // Log a store outage only at debug level, because the workers already report it.
       logOf(this.#context)[isTransient(err) || hasCode(err, 'closed') ? 'debug' : 'warn'](
         { event: 'activity-not-stored', where, err },
         `${where}: its activity statistics could not be stored: ${errorText(err)}`,

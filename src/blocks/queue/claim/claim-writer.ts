@@ -19,7 +19,7 @@ import {
 /** A job that this process has claimed. Its `run` row keeps this version for as long as the claim holds. */
 export interface ClaimedJob extends StoredJob {
   readonly lease: Lease
-  /** The key of this process's session. */
+  /** The key of this process's session row, which exists for as long as the process is alive. */
   readonly session: string
 }
 
@@ -27,13 +27,18 @@ export interface ClaimedJob extends StoredJob {
 export interface ClaimAttempt {
   readonly session: Session
   readonly holder: Holder
-  /** The session is not fenced, and the queue is not paused. */
+  /**
+   * The comparisons of the claim's commit: this process's session has not been fenced off, and the queue is not paused.
+   */
   readonly preconditions: readonly [fencingRow: Comparison, notPaused: Comparison]
 }
 
 export const hasFailed = (error: unknown): boolean => error instanceof DureError && error.outcome === 'failed'
 
-/** The state and logic that all claims of one worker share: labels, preconditions, and the handling of lost responses. */
+/**
+ * The logic that all job claims of one worker share: marking the claimed rows with their holder, the commit's
+ * preconditions, and recovery from lost responses.
+ */
 export class ClaimWriter {
   /** Whether the last claim found the queue paused. */
   isPaused = false
@@ -65,21 +70,25 @@ export class ClaimWriter {
     }
   }
 
-  /** Call this with the versions that a refused commit found, which begin with those of the preconditions. */
+  /**
+   * Handles a claim commit that failed its comparisons: notes whether the queue is paused, and recovers the session. It
+   * takes the versions that the commit found, which begin with those of `preconditions`.
+   */
   refused({ session }: ClaimAttempt, [fencingRow, halt = absent]: readonly Version[]): Promise<void> {
     this.isPaused ||= halt !== absent
     return this.#claimSession.recoverFromMismatch(session, fencingRow)
   }
 
-  /** The job as its handler sees it, with the current attempt counted. */
+  /** Builds the `ClaimedJob` for a job that was just claimed. Its attempt count includes the current attempt. */
   claimed({ session, holder }: ClaimAttempt, job: JobContent, version: Version): ClaimedJob {
     const key = runKey(this.#queue, job)
     return { ...job, key, version, begun: job.begun + 1, lease: session.lease, session: holder.session }
   }
 
   /**
-   * Resolves a commit that got no response. Fences the session, so that the commit cannot be applied later, and returns
-   * the rows that it wrote, without their labels. If the session ends first, other workers recover these rows.
+   * Finds out which rows were claimed by a commit that got no response. It fences the session, so that the commit
+   * cannot be applied later, and returns the rows that it wrote, without their holder labels. If the session ends
+   * first, other workers recover these rows.
    */
   async findWritten({ session, holder }: ClaimAttempt): Promise<StoredRow[]> {
     const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }

@@ -31,8 +31,8 @@ import { WorkFinder } from './work-finder.ts'
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
 /**
- * A claimed turn (a key's position in the round-robin order) may start no job, and then uses no concurrency slot. After
- * such claims, the next one requests more rows than there are free slots, up to this many.
+ * After claims that started no job, the next claim requests more rows than there are free concurrency slots, up to this
+ * many. That happens with turns (a job key's position in the round-robin order) whose key cannot start a job yet.
  */
 const SURPLUS_TURNS_MAX = 64
 
@@ -44,13 +44,16 @@ interface ClaimerOptions {
   readonly batchSize: number
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
-  /** Whether a retry that the breaker holds back may start now. */
+  /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
   readonly mayProbe: () => boolean
-  /** Receives the rows that are not jobs. They are skipped. */
+  /** Receives the rows that cannot be decoded as jobs. The claimer skips them. */
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
-  /** See `WorkFinder`. */
+  /**
+   * Called before each scan for jobs. If it returns a function, the whole queue is scanned, and the function is called
+   * if there is nothing to claim.
+   */
   readonly beginCheck?: () => (() => void) | undefined
-  /** Runs a claimed job in a slot that was acquired for it. */
+  /** Runs a claimed job in a concurrency slot that was acquired for it. */
   readonly start: (job: ClaimedJob) => void
 }
 
@@ -62,7 +65,7 @@ export interface AddOutcome {
   readonly claimed?: ClaimedJob | Promise<ClaimedJob | undefined>
 }
 
-/** The slots that one pass has acquired and not used yet. */
+/** The concurrency slots that one call of `claim` has acquired and not used yet. */
 interface Budget {
   free: number
   readonly start: (job: ClaimedJob) => void
@@ -82,9 +85,11 @@ export class JobClaimer {
   readonly #returning: BackgroundTask
   /** Whether jobs with a key are claimed before those without one. It alternates, so that neither kind starves. */
   #turnsFirst = false
-  /** Whether the last claim left notices unclaimed. A notice is a row that says that a key has a new job. */
+  /** Whether the last claim left notices unclaimed. A notice is a row that says that a job key has a new job. */
   #hasNotices = false
-  /** Consecutive claims whose turns started no job. */
+  /**
+   * The number of consecutive claims that took turns (job keys' positions in the round-robin order) but started no job.
+   */
   #wastedClaims = 0
 
   constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
@@ -108,7 +113,8 @@ export class JobClaimer {
   }
 
   /**
-   * Whether `claim` has work even without a free slot: some job keys still have to be put into the round-robin order.
+   * Whether `claim` has work even without a free concurrency slot: some job keys still have to be put into the
+   * round-robin order.
    */
   get hasKeysToQueue(): boolean {
     return this.#keys.hasTurns || (this.#hasNotices && !this.#writer.isPaused)
@@ -120,7 +126,7 @@ export class JobClaimer {
     if (kindOf(key) === 'next') this.#finder.expectWork()
   }
 
-  /** Adds a job that is already claimed by this worker, which saves a commit. */
+  /** Adds a job and claims it for this worker in the same commit, which saves a separate claim. */
   async add({ operations, stored, unused }: NewJob, options: CallOptions): Promise<AddOutcome> {
     const session = this.#session.current
     if (session === undefined) return {}
@@ -145,8 +151,8 @@ export class JobClaimer {
   }
 
   /**
-   * Claims jobs for the free slots and starts them. If there are none to claim, it waits for a change. It may return
-   * without having started any; the caller then calls again.
+   * Claims jobs for the free concurrency slots and starts them. If there are none to claim, it waits for the queue to
+   * change. It may return without having started any; the caller then calls again.
    */
   async claim(signal: AbortSignal, isRetry: boolean): Promise<void> {
     const { queue, slots, perSecond } = this.#options
@@ -185,7 +191,10 @@ export class JobClaimer {
     await reserved?.settle(count - budget.free)
   }
 
-  /** Returns the claimed turns. If the store cannot be reached, that is retried for as long as the session lasts. */
+  /**
+   * Gives up this worker's claims on job keys that it has not served yet, so that other workers serve them. If the
+   * store cannot be reached, that is retried for as long as the session lasts.
+   */
   async close(): Promise<void> {
     if (this.#keys.hasTurns) await this.#session.removeLeasedRows(() => this.#keys.release())
   }
@@ -210,7 +219,7 @@ export class JobClaimer {
     } catch (error) {
       if (hasFailed(error)) throw error
       rows = await this.#writer.findWritten(attempt)
-      // The error is reported unless the claim turns out to have succeeded.
+      // The commit's outcome was unknown. Rethrow the error only if it turns out to have claimed nothing.
       if (rows.length === 0) throw error
     }
     const taken = rows.filter(({ key }) => kindOf(key) === 'taken').map(({ key }) => key)
@@ -222,7 +231,10 @@ export class JobClaimer {
     )
   }
 
-  /** The notices come first, then the jobs and turns in queue order. */
+  /**
+   * Builds the store request that claims rows: first the notices (rows saying that a job key has a new job), then, in
+   * queue order, the jobs without a key and the round-robin turns of job keys.
+   */
   #request(attempt: ClaimAttempt, free: number): ClaimRequest {
     const { queue } = this.#options
     const into = (kind: 'job' | 'next' | 'new'): Uint8Array => this.#into(attempt, kind)
@@ -254,8 +266,8 @@ export class JobClaimer {
   }
 
   /**
-   * Tells the finder what was claimed. If more rows are waiting, returns the queue position up to which all are
-   * claimed.
+   * Tells the `WorkFinder` which rows were claimed. If more rows are waiting, returns the queue position up to which
+   * all are claimed.
    */
   #record({ selections }: ClaimRequest, selected: readonly Selected[]): ReturnType<typeof positionOf> {
     const hasKeys = kindOf(selections[0]!.sources[0]!.prefix) === 'new'
@@ -269,11 +281,12 @@ export class JobClaimer {
     )
     const last = work.rows.at(-1)?.key
     const position = work.mayHaveMore && last !== undefined ? positionOf(last) : undefined
-    // A job without a key has no order relative to the turns of its priority, so it sets no limit on their due time.
+    // Jobs without a key are not ordered against the round-robin turns of job keys at the same priority. So if the last
+    // row is such a job, the returned position sets no limit on the due time of turns.
     return position && kindOf(last!) === 'job' ? { ...position, dueAt: Number.POSITIVE_INFINITY } : position
   }
 
-  /** Starts the claimed jobs, and requeues those that are not due or have no free slot. */
+  /** Starts the claimed jobs, and requeues those that are not due or have no free concurrency slot. */
   async #startJobs(attempt: ClaimAttempt, rows: readonly StoredRow[], budget: Budget): Promise<void> {
     const nowMs = this.#context.runtime.clock.wallMs()
     const [returned, malformed]: [StoredRow[], MalformedRow[]] = [[], []]

@@ -16,17 +16,20 @@ import {
 import { putNotice } from '../keys/group-rows.ts'
 import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 
-/** Bounds the memory for the data of the jobs that are read at once. */
+/** Maximum number of job rows read at once, which bounds the memory for their data. */
 const ROWS_PER_READ = 32
 const SWEEP_INTERVAL_MS_MAX = 10_000
 
-/** Operations that apply only if `row` is unchanged. */
+/** The operations that return one claimed row to the queue. They apply only if `row` is unchanged. */
 export interface Requeue {
   readonly row: Comparison
   readonly operations: readonly Operation[]
 }
 
-/** Returns the claims of dead workers to the queue. It reads only the labels of the claims, and never the waiting jobs. */
+/**
+ * Requeues the jobs that dead workers had claimed. It finds them by reading only the label that names each claimed
+ * row's holder, and never reads the waiting jobs.
+ */
 export class JobRecovery {
   readonly #context: BlockContext
   readonly #queue: string
@@ -37,7 +40,7 @@ export class JobRecovery {
     this.#queue = queue
   }
 
-  /** The time until the next sweep; 0 if it is due. */
+  /** The time until the next check for jobs claimed by dead workers; 0 if it is due. */
   get sweepInMs(): number {
     return Math.max(0, this.#sweepAtMs - this.#context.runtime.clock.monotonicMs())
   }
@@ -46,7 +49,7 @@ export class JobRecovery {
     this.#sweepAtMs = Number.NEGATIVE_INFINITY
   }
 
-  /** Requeues the claims whose session has ended. `session` is that of this process. */
+  /** Requeues the claimed jobs whose worker's session has ended. `session` is the key of this process's own session. */
   async sweep(
     session: string,
   ): Promise<{ readonly hasOtherHolders: boolean; readonly hasRequeued: boolean }> {
@@ -80,7 +83,10 @@ export class JobRecovery {
     return { hasOtherHolders: claims.size > 0, hasRequeued: abandoned.length > 0 }
   }
 
-  /** Releases jobs that a dead worker of an earlier release claimed in place. Their rows already count the lost attempt. */
+  /**
+   * Requeues the jobs of dead workers that ran an older Dure version, which claims a job by marking its row instead of
+   * moving it. Those rows already count the lost attempt.
+   */
   releaseInPlace(jobs: readonly StoredJob[]): Promise<void> {
     const requeues = jobs.map((job) => ({
       row: job,
@@ -97,12 +103,15 @@ export class JobRecovery {
       return { row, operations: [remove, putNotice(queue, text(row.key).split('\0').at(-1)!)] }
     const job = decodeJobOrError(row)
     if (job instanceof Error) return requeueUnchanged(queue, row)
-    // The lost attempt counts, so a job that crashes its workers is eventually dead-lettered.
+    // The attempt of the dead worker counts, so that a job that crashes its workers is eventually dead-lettered.
     return { row, operations: [remove, ...enqueue(queue, { ...job, begun: job.begun + 1, isLost: true })] }
   }
 }
 
-/** Undoes the claim of a job without a key. `row` is its `run` row without the label. */
+/**
+ * Builds the operations that move a claimed job without a key back to the waiting jobs, unchanged. `row` is its `run`
+ * row with the holder's label removed.
+ */
 export function requeueUnchanged(queue: string, row: StoredRow): Requeue {
   const key = Buffer.concat([rowKey(queue, 'job'), row.key.subarray(rowKey(queue, 'run').length)])
   return {

@@ -16,12 +16,21 @@ import {
 
 const PAGE_ROWS = { min: 16, max: 256 } as const
 const READ_BYTES_MAX = 4 << 20
-/** No row changes when a worker dies, so the holders of claims are polled at this interval. */
+/**
+ * How often to check whether the workers that hold claimed jobs are still alive. Polling is needed because no row of
+ * the queue changes when a worker dies.
+ */
 export const HOLDER_POLL_MS = 1_000
-/** Full scans are at least this far apart, and take at most about a twentieth of the time. */
+/**
+ * Minimum interval between two scans of the queue from its very start. `FULL_SCAN_COST_FACTOR` lengthens it, so that
+ * such scans take at most about a twentieth of the time.
+ */
 const FULL_SCAN_INTERVAL_MS = 1_000
 export const FULL_SCAN_COST_FACTOR = 20
-/** Incremental scans start at least this far in the past, to find jobs added by a machine whose clock is behind. */
+/**
+ * Incremental scans of the queue start at a due time at least this far in the past, to find jobs added by a machine
+ * whose clock is behind.
+ */
 const CLOCK_SKEW_MS = 200
 
 export interface MalformedRow {
@@ -36,9 +45,12 @@ export interface ScanResult {
   isFull: boolean
   /** The delay after which to scan again, even if nothing has changed. */
   rescanInMs: number
-  /** The best candidate for a probe among the retries that the circuit breaker holds back. Only a full scan sets it. */
+  /**
+   * The best job to run as the circuit breaker's probe, among the retries that the open breaker delays. Set only by a
+   * scan of the whole queue.
+   */
   probe?: StoredJob
-  /** Jobs that a worker of an earlier release claimed in place before it died. */
+  /** Jobs claimed by a dead worker of an older Dure version, which marks a job's row instead of moving it. */
   readonly abandoned: StoredJob[]
   readonly malformed: MalformedRow[]
 }
@@ -51,16 +63,17 @@ interface Scan {
 }
 
 /**
- * Reads the head of the waiting jobs, or of the turns, without claiming anything. The store has to read past the
- * tombstones of deleted rows, so the scanner remembers where each priority starts. Most scans and all claims begin there;
- * a periodic full scan finds rows that were inserted further ahead.
+ * Reads the first waiting jobs of a queue, or the first round-robin turns of its job keys, without claiming anything. A
+ * read from the very start must skip the tombstones of deleted rows, so the scanner remembers where the live rows of
+ * each priority start. Most scans and all claims begin there; a periodic full scan finds rows that were inserted before
+ * that point.
  */
 export class JobScanner {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #kind: 'job' | 'next'
   readonly #breaker: CircuitBreaker | undefined
-  /** The key at which each known priority starts. */
+  /** For each known priority, the row key at which its waiting rows start. */
   readonly #heads = new Map<number, Uint8Array>()
   #fullScanAtMs = Number.NEGATIVE_INFINITY
 
@@ -91,7 +104,10 @@ export class JobScanner {
     if (head === undefined || compareBytes(key, head) < 0) this.#heads.set(priority, key)
   }
 
-  /** Records that a claim has moved this row, which means that all rows before it are gone too. */
+  /**
+   * Records that this row was claimed, so that later scans can start there. Rows are claimed in order, so all earlier
+   * rows of its priority are gone too.
+   */
   noticeClaimed(key: Uint8Array): void {
     const priority = positionOf(key)?.priority
     if (priority !== undefined) this.#heads.set(priority, key)
@@ -124,7 +140,8 @@ export class JobScanner {
     }
     const scan: Scan = { result, limit, sizeBytes: 0, isAlive }
     const startMs = runtime.clock.monotonicMs()
-    // Without a known priority, an incremental scan would read nothing.
+    // Scan the whole queue when that is due, or when no priority is known yet, because an incremental scan reads only
+    // known priorities.
     if (this.isFullScanDue || this.#heads.size === 0) {
       const { from: first, to } = partRange(this.#queue, this.#kind)
       for (let from: Uint8Array | undefined = first; from !== undefined; )
@@ -194,7 +211,10 @@ export class JobScanner {
     return undefined
   }
 
-  /** Reads pages of growing size. They need not share a snapshot, and most scans end in the first one. */
+  /**
+   * Yields the rows of a range, in pages of growing size. The pages need not share a snapshot, and most scans end in
+   * the first one.
+   */
   async *#rows(first: Uint8Array, to: Uint8Array | undefined, wanted: number): AsyncGenerator<StoredRow> {
     let limit = Math.min(wanted + 1, PAGE_ROWS.max)
     for (let from = first; ; limit = Math.min(Math.max(4 * limit, PAGE_ROWS.min), PAGE_ROWS.max)) {

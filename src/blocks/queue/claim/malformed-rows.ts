@@ -11,7 +11,10 @@ interface Options extends Pick<Task<unknown, unknown>, 'queue' | 'keepsResults' 
   readonly onTrouble?: OnTrouble | undefined
 }
 
-/** Returns a function that dead-letters rows that are not jobs. In the queue of a saga, such a row is reported once and skipped. */
+/**
+ * Returns a function that dead-letters rows that cannot be decoded as jobs. In the internal queue of a saga, such a row
+ * is reported once and skipped instead.
+ */
 export function malformedRowHandler(
   context: BlockContext,
   { queue, keepsResults, keepMs, where, onTrouble }: Options,

@@ -5,14 +5,16 @@ import { rowKey } from '../job-rows.ts'
 /** Permission to start `count` jobs now. */
 export interface Reservation {
   readonly count: number
-  /** Returns what was not used. */
+  /**
+   * Gives the unused part of the reservation back to the rate limit. `used` is the number of jobs that were started.
+   */
   settle(used: number): Promise<void>
 }
 
 /**
- * Reserves up to `wanted` starts from the queue's rate limit, which all workers share. If it is exhausted, this waits
- * until it is not, and returns undefined. It grants the jobs of 100 ms at once, so that a high rate does not need a
- * commit per job.
+ * Reserves up to `wanted` job starts from the queue's rate limit, which all workers share. If the limit is exhausted,
+ * it waits until it allows more, and returns undefined. It grants up to 100 ms worth of jobs at once, so that a high
+ * rate does not need a commit per job.
  */
 export async function reserveStarts(
   { store, runtime }: BlockContext,

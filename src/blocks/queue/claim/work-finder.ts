@@ -21,22 +21,31 @@ import type { ClaimWriter } from './claim-writer.ts'
 import { JobRecovery } from './job-recovery.ts'
 import { HOLDER_POLL_MS, JobScanner, type MalformedRow, type ScanResult } from './job-scanner.ts'
 
-/** Maximum wait between scans. A watch alone is not enough, because it may end without a change and clocks differ. */
+/**
+ * Maximum wait between two scans for due jobs. Watching the queue is not enough, because a watch may end without a
+ * change, and clocks differ between machines.
+ */
 const POLL_INTERVAL_MS = 5_000
 /** The polling interval for a queue without any job, where only a change can make a job claimable. */
 const EMPTY_QUEUE_POLL_INTERVAL_MS = 300_000
 const EMPTY_SCANS_MAX = 3
 const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
-/** A scan only has to distinguish a few jobs from a backlog. */
+/**
+ * Maximum number of rows that a scan for due jobs reads. It is small because the scan only has to tell a few jobs from
+ * a backlog.
+ */
 const SCAN_ROWS_MAX = 16
-/** While the breaker is open, a claim names each job, and a request has at most 128 sources. */
+/**
+ * Maximum number of jobs per claim while the circuit breaker is open. Each job is then listed individually as a source
+ * of the claim request, which allows at most 128 sources.
+ */
 const NAMED_JOBS_MAX = 48
 
 interface Dependencies {
   readonly queue: string
   readonly writer: ClaimWriter
   readonly breaker: CircuitBreaker
-  /** Whether a retry that the breaker holds back may start now. */
+  /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
   readonly mayProbe: () => boolean
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /**
@@ -57,26 +66,33 @@ interface Found {
 }
 
 /**
- * Decides when and where a worker claims. During a backlog it claims without reading first. Otherwise it scans, and waits
- * for a change while there is nothing to claim, so that idle workers write nothing.
+ * Decides when a worker claims jobs, and from which key ranges. During a backlog it claims without reading first.
+ * Otherwise it scans the queue, and waits for a change while there is nothing to claim, so that idle workers write
+ * nothing.
  */
 export class WorkFinder {
-  /** Whether the queue has had a job with a key. Until then, claims leave out the turns and notices. */
+  /**
+   * Whether the queue has had a job with a key. Until then, claims skip the rows that schedule job keys (turns and
+   * notices).
+   */
   hasKeys = false
   readonly #context: BlockContext
   readonly #dependencies: Dependencies
   readonly #recovery: JobRecovery
   readonly #jobs: JobScanner
-  /** Used while the breaker is open. It starts after the retries that are held back. */
+  /** The scanner used while the circuit breaker is open. It skips the retries that the breaker delays. */
   readonly #firstAttempts: JobScanner
   readonly #turns: JobScanner
   #hasBacklog = false
   #found: Found | undefined
   #isKnownEmpty = false
-  /** Consecutive scans that found nothing, since the last claim. A new worker expects an empty queue. */
+  /**
+   * The number of consecutive scans since the last claim that found no job. It starts at 1, because a new worker
+   * expects an empty queue.
+   */
   #emptyScans = 1
   #isWoken = false
-  /** Wake-ups since the last claim that found nothing, because other workers were faster. */
+  /** How often this worker has woken up for jobs that other workers then claimed first, since it last got work. */
   #emptyWakeUps = 0
   /** The time of the latest claim, wake-up or check of the whole queue. */
   #quietSinceMs = 0
@@ -97,8 +113,9 @@ export class WorkFinder {
   }
 
   /**
-   * Returns whether there is something to claim. If not, it may first wait for a change; the caller then calls again.
-   * `isRetry` keeps the wait short, because the worker counts as recovered only when this call has returned.
+   * Returns whether there are jobs to claim. If not, it may first wait for the queue to change; the caller then calls
+   * again. `isRetry` (the previous call failed) keeps that wait short, because the worker is reported as recovered only
+   * when this call has returned.
    */
   async find(session: Session, free: number, signal: AbortSignal, isRetry: boolean): Promise<boolean> {
     const { store } = this.#context
@@ -107,9 +124,9 @@ export class WorkFinder {
     if (this.#hasBacklog && !writer.isPaused && !breaker.isOpen && !this.#jobs.isFullScanDue) return true
     const onEmpty = this.#dependencies.beginCheck?.()
     if (onEmpty !== undefined) this.#requestFullCheck()
-    // A watch starts at a cursor, and would miss a change made between the scan and a later cursor. So the cursor is
-    // read before a scan that is likely to be empty. After a wake-up the scan usually finds a job, and that read is
-    // skipped.
+    // If the scan finds no job, the worker watches the queue from a cursor, which must be read before the scan or a
+    // change in between would be missed. So the cursor is read first if the scan is likely to be empty. After a wake-up
+    // the scan usually finds a job, and that read is skipped.
     const wasWoken = this.#isWoken
     this.#isWoken = false
     const expectsWork = wasWoken ? this.#emptyScans <= EMPTY_SCANS_MAX : this.#emptyScans === 0
@@ -133,7 +150,10 @@ export class WorkFinder {
     return false
   }
 
-  /** The ranges that the next claim takes its rows from, in queue order. `turnsFirst` decides within a priority. */
+  /**
+   * Returns the key ranges that the next claim takes its rows from, in queue order. `turnsFirst` says whether, within a
+   * priority, jobs with a key go before those without.
+   */
   sources(turnsFirst: boolean): Source[] {
     const { queue, breaker } = this.#dependencies
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
@@ -151,7 +171,8 @@ export class WorkFinder {
     const sources: Source[] = []
     const add = (kind: Source['kind'], from: Uint8Array, to: string): void =>
       void sources.push({ kind, prefix: rowKey(queue, kind), from, to: utf8(to) })
-    // Jobs of a priority that no scan has seen are claimed whatever their due time. The claimer requeues those not due.
+    // During a backlog, also claim from the priorities that no scan has seen, whatever the due time of their jobs. The
+    // claimer requeues those that are not due.
     const addUnknown = (highest: number, above: number): void => {
       if (highest <= above || !this.#hasBacklog) return
       for (const kind of kinds)
@@ -166,8 +187,8 @@ export class WorkFinder {
         const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
         const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
         if (!isNamed) add(kind, head.subarray(rowKey(queue, kind).length), end)
-        // Name rows individually if the range above does not cover them. A job without a delay is due even if its
-        // timestamp is ahead of this process's clock.
+        // Add a single-row range for each scanned row that the range above does not cover. That includes a job without
+        // a delay whose timestamp is ahead of this process's clock, which is due nevertheless.
         for (const row of found[kind]) {
           if (row.priority !== priority || !(isNamed || row.dueAt > nowMs)) continue
           const suffix = row.key.subarray(rowKey(queue, kind).length)
@@ -178,7 +199,7 @@ export class WorkFinder {
     return sources
   }
 
-  /** Records the keys of the jobs and turns that a claim has taken. */
+  /** Records the result of a claim: the keys of the rows that it took, and whether more may be waiting. */
   claimed(keys: readonly Uint8Array[], mayHaveMore: boolean): void {
     const count = keys.length
     const found = this.#found
@@ -187,7 +208,7 @@ export class WorkFinder {
     this.#hasBacklog = mayHaveMore && !hasTakenAll
     this.#isKnownEmpty = !this.#hasBacklog
     if (count > 0) this.foundWork()
-    // Without a backlog the next scan is probably empty.
+    // If the claim left no backlog, count it like an empty scan, because the next scan will probably find nothing.
     if (!this.#hasBacklog) this.#emptyScans++
     if (count === 0 && found !== undefined && found.jobs.length + found.turns.length > 0) this.#emptyWakeUps++
     for (const key of keys) {
@@ -203,7 +224,10 @@ export class WorkFinder {
     this.#quietSinceMs = this.#context.runtime.clock.monotonicMs()
   }
 
-  /** Call this for a row that this worker has written, or that a watch has reported. */
+  /**
+   * Records that a row of the queue was written, so that the next scan or claim includes it. Call it for rows that this
+   * worker wrote or that a watch reported.
+   */
   noticeWritten(key: Uint8Array): void {
     const kind = kindOf(key)
     if (kind !== 'job' && kind !== 'next' && kind !== 'new') return
@@ -212,12 +236,12 @@ export class WorkFinder {
     for (const scanner of [this.#jobs, this.#firstAttempts, this.#turns]) scanner.noticeWritten(key)
   }
 
-  /** Makes the next call of `find` claim without a scan. */
+  /** Assumes a backlog, so that the next call of `find` lets the worker claim without scanning the queue first. */
   expectWork(): void {
     this.#hasBacklog = true
   }
 
-  /** Sets `#found`, and returns the delay after which to scan again. */
+  /** Scans the queue for claimable rows and saves them in `#found`. Returns the delay after which to scan again. */
   async #scan(session: string, free: number): Promise<number> {
     const { breaker, mayProbe, onMalformed } = this.#dependencies
     const limit = Math.min(free + 1, SCAN_ROWS_MAX)
@@ -270,27 +294,30 @@ export class WorkFinder {
     const { queue, writer } = this.#dependencies
     const { signal, isRetry, mayHaveHolders, rescanInMs } = options
     const pollMs = writer.isPaused ? POLL_INTERVAL_MS : Math.min(rescanInMs, POLL_INTERVAL_MS)
-    // Once another process may hold a claim, its death has to be noticed.
+    // If another worker may hold a job, wait no longer than until the next check for dead workers, because its death
+    // changes no row of the queue.
     const waitMs = writer.isPaused ? pollMs : Math.min(pollMs, this.#recovery.sweepInMs || HOLDER_POLL_MS)
     const isEmpty = !writer.isPaused && rescanInMs === Number.POSITIVE_INFINITY
     const quietMs = mayHaveHolders ? waitMs : isEmpty && !isRetry ? EMPTY_QUEUE_POLL_INTERVAL_MS : pollMs
     const changed = await waitForChange(this.#context, watchedRange(queue), {
       ...{ from, waitMs, quietMs, signal, isRelevant: requiresScan },
       dueInMs: writer.isPaused ? Number.POSITIVE_INFINITY : rescanInMs,
-      // A lost lease ends the long wait, so that the worker reports an outage and opens a new session.
+      // During a long wait, wake up if the lease is lost, so that the worker reports the outage and opens a new
+      // session.
       leaseSignal: quietMs > POLL_INTERVAL_MS ? lease.signal : undefined,
     })
     if (changed === undefined) return
     this.#isWoken = true
     this.noticeWritten(changed)
-    // A change wakes all idle workers, but one is enough. Workers that often found nothing back off.
+    // A new job wakes all idle workers, but one is enough. A worker that has repeatedly lost such jobs to others backs
+    // off before it scans.
     const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#emptyWakeUps, runtime.random.next())
     if (this.#emptyWakeUps > 1) await pause(backoffTimers(runtime), afterMs, signal)
   }
 
   /**
-   * The sweep and the full scans have separate schedules, but a worker may stop polling only after a pass that does all of
-   * them. This arranges such a pass once the queue has been quiet for a while.
+   * Once the queue has been quiet for a while, makes the next pass both check for dead workers and scan the whole
+   * queue. Those normally run on separate schedules, but a worker may stop polling only after one pass has done both.
    */
   #checkAllIfQuiet(wasWoken: boolean): void {
     const nowMs = this.#context.runtime.clock.monotonicMs()
@@ -311,7 +338,10 @@ export class WorkFinder {
   }
 }
 
-/** Pausing, resuming and new work require a scan. Claims and completions do not. */
+/**
+ * Whether an idle worker must scan the queue after this change. It must for a pause, a resume or new work, but not for
+ * claims and completions.
+ */
 function requiresScan({ kind, key }: Change): boolean {
   const rowKind = kindOf(key)
   return (

@@ -52,7 +52,7 @@ async function cancelDebounced(target: Target, key: Uint8Array, options?: CallOp
   return 0
 }
 
-/** A worker dead-letters a malformed row. */
+/** Whether a row cannot be decoded as a job. Such a row is not cancelled, because a worker will dead-letter it. */
 const isMalformed = (row: StoredRow): boolean =>
   decodeJobOrError(kindOf(row.key) === 'run' ? withoutLabel(row).row : row) instanceof Error
 
@@ -86,8 +86,8 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
 }
 
 /**
- * Returns the leading endings that can share a commit. Two jobs of one debounce key cannot, because the rows that each
- * one deletes depend on whether the other still exists.
+ * Returns as many of the first job cancellations as can share one commit. Two jobs of one debounce key cannot, because
+ * the rows that each one deletes depend on whether the other still exists.
  */
 function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
   const fitting = endings.slice(0, countThatFits(endings))
@@ -112,8 +112,8 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
       'stop its producers, call clear(), and wait for the running jobs',
     )
   }
-  // Job keys may have left state rows, which must be deleted before the commit can require an empty range. Any other
-  // row here, including a concurrency slot, means that a job exists.
+  // First delete the state rows that job keys may have left in the `group` range, because the later commits require
+  // that range to be empty. Any other row in it, including a concurrency slot, means that a job exists.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
     if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))
@@ -133,7 +133,7 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
     }
   }
   await remove(leftovers, ['job', 'run'])
-  // Sagas still have to collect the outcomes of their jobs.
+  // Delete all other rows except the `callback` rows, which hold job outcomes that sagas still have to collect.
   for await (const page of pagesOfKeys(context, prefixRange(utf8(`+queue\0${queue}\0`)), options))
     await remove(
       page.filter((key) => kindOf(key) !== 'callback'),

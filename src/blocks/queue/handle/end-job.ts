@@ -8,20 +8,26 @@ import { attemptName } from '../running-jobs.ts'
 import type { JobRows } from './find-job.ts'
 import { decodeLive, type QueueReader } from './job-state.ts'
 
-/** Long enough for a worker to reconnect before its lease ends. */
+/**
+ * How long the row that tells a worker of a cancellation is kept. It is long enough for a disconnected worker to
+ * reconnect before its lease ends.
+ */
 const CANCEL_NOTICE_TTL_MS = 5 * 60_000
 
 /** A commit, or part of one, that ends a job from outside its worker. */
 export interface Ending {
   readonly comparisons: readonly Comparison[]
   readonly operations: readonly Operation[]
-  /** Whether the job ends as expired, because that happened first. */
+  /** Whether the job ends as expired instead of cancelled, because it had already expired. */
   readonly isExpired: boolean
   /** The session of the worker that runs the job, if any. A debounced job that is claimed only to be postponed has none. */
   readonly runsIn: string | undefined
 }
 
-/** Builds the cancellation of a job that has not ended. Deleting a `run` row fences off the handler. */
+/**
+ * Builds the commit that cancels a job that has not ended. For a running job it deletes the `run` row, so that the
+ * handler's later writes under its claim are rejected.
+ */
 export async function cancellationOf(
   { context, queue, keepMs }: Omit<QueueReader<unknown>, 'read'>,
   { live, checkpoint }: Pick<JobRows, 'live'> & Partial<JobRows>,
@@ -33,10 +39,11 @@ export async function cancellationOf(
   const debounced = stored.debounce && (await readDebounced(context, queue, stored, options))
   const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
   const hasExpired = isExpired(job, runtime.clock.wallMs())
-  // A report may commit between the read and this cancellation, so its row is deleted if the read did not find it.
+  // The handler may store progress between our read and this cancellation, so the progress row is deleted even if the
+  // read did not find it.
   const hasProgress = job.hasProgress || job.isLost || session !== undefined
   const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
-  // The slot of a key is freed below.
+  // `slot` is cleared in this call, because the concurrency slot of the job's key is freed separately below.
   const operations = completionOperations(
     { runtime, queue, keepMs: keepMs || (job.keepMs ?? keepMs) },
     { ...job, hasProgress, slot: undefined },

@@ -17,8 +17,8 @@ export interface JobRows {
 }
 
 /**
- * Finds a job by its id, with one read, or with two if the id does not contain the job's position.
- * `scannedRowsMax` bounds the search for a job of an earlier release.
+ * Finds a job by its id, with one read, or with two if the id does not contain the job's position in the queue. A job
+ * added by an older Dure version needs a scan, which `scannedRowsMax` bounds.
  */
 export async function findJob(
   context: BlockContext,
@@ -65,14 +65,15 @@ export function decodeLocator({ value }: StoredRow): {
     const position = at === undefined ? undefined : positionOf(Buffer.from(`\0${at}`))
     return { location: position && { ...position, hash }, hasEnded }
   } catch {
-    // Without a locator, the job is searched for in the same way as a job from an earlier release.
+    // Ignore a malformed record of the job's position. The job is then found by scanning, like one from an older Dure
+    // version.
     return {}
   }
 }
 
 /**
- * Earlier releases do not record where a job is, so this reads the keys of the queue. A scan that reaches `limit` without
- * meeting any job of an earlier release concludes that the queue has none.
+ * Searches for a job by scanning the row keys of the queue, because older Dure versions do not record where a job is. A
+ * scan that reaches `limit` without meeting any job of such a version concludes that the queue has none.
  */
 async function scanFor(
   { store }: BlockContext,

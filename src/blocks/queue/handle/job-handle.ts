@@ -25,7 +25,10 @@ import {
 } from './job-state.ts'
 
 const REASON_CHARACTERS_MAX = 2_000
-/** No row changes when a worker dies or a job expires. */
+/**
+ * How often `watch` reads the job again without a change. Polling is needed because no row changes when a worker dies
+ * or a job expires.
+ */
 const WATCH_POLL_MS = 5_000
 
 export interface QueueAccess<Data, Result> extends QueueReader<Data> {
@@ -34,7 +37,8 @@ export interface QueueAccess<Data, Result> extends QueueReader<Data> {
 }
 
 /**
- * A job, by its id. It works in any process, and holds no state of its own.
+ * A handle for inspecting, awaiting, cancelling or retrying one job by its id. It works in any process, and holds no
+ * state of its own.
  *
  * ```ts
  * const job = exports.get(id)
@@ -50,7 +54,10 @@ export class JobHandle<Data = unknown, Result = unknown> {
     this.#queue = queue
   }
 
-  /** Returns undefined if there is no such job, or if it ended longer ago than the queue's `keepMs`. */
+  /**
+   * Reads the job's current state. Returns undefined if there is no such job, or if it ended longer ago than the
+   * queue's `keepMs`.
+   */
   async state(options?: CallOptions): Promise<JobState<Data, Result> | undefined> {
     return stateOf(this.#queue, this.id, await this.#find(options), options)
   }
@@ -82,7 +89,10 @@ export class JobHandle<Data = unknown, Result = unknown> {
     const { signal = new AbortController().signal } = options
     const task = new BackgroundTask(context, { where: `queue ${queue}`, action: `watch job ${this.id}` })
     let previous: JobState<Data, Result> | undefined
-    /** The state of a job that is confirmed, while its handler has yet to return the result. */
+    /**
+     * The job's last state after `tx.confirm` has completed it, while its handler has yet to return the result. It is
+     * used if the job's rows are then gone.
+     */
     let confirmed: typeof previous
     for (;;) {
       const { from, rows, state, isPending } = await task.retry(signal, async () => {
@@ -113,7 +123,7 @@ export class JobHandle<Data = unknown, Result = unknown> {
         leaseSignal: changed.signal,
       }
       const waits = [(rows.live ?? rows.end)!.key, rowKey(queue, 'checkpoint', this.id)].map((key) =>
-        // After a failed watch the next read finds the changes, or reports the error.
+        // An error of the watch is ignored, because the next read of the job finds any change, or reports the error.
         waitForChange(context, rangeOfRow(key), wait).catch(() => undefined),
       )
       await Promise.race(waits)
@@ -139,8 +149,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
   }
 
   /**
-   * Replays a dead letter with all its attempts, or makes a delayed job due now, such as one that waits for its backoff.
-   * Returns false if the job is in any other state.
+   * Replays a dead-lettered job with its attempt count reset, or makes a delayed job due now, such as one that waits
+   * for its backoff. Returns false if the job is in any other state.
    */
   async retry(options?: CallOptions): Promise<boolean> {
     const { context, queue } = this.#queue
@@ -179,7 +189,10 @@ export class JobHandle<Data = unknown, Result = unknown> {
   }
 }
 
-/** Waits for the result of a job. A job that expires while no worker reaches it changes no row, so its state is checked then. */
+/**
+ * Waits for the result of a job, and checks the job's state at its expiry time. That check is needed because a job that
+ * expires before any worker claims it changes no row.
+ */
 export async function awaitUnlessExpired<Data, Result>(
   queue: QueueAccess<Data, Result>,
   id: string,

@@ -44,7 +44,7 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly id: string
   readonly state: JobPhase
   readonly key?: string
-  /** Kept until the job ends, and for as long as it is a dead letter. */
+  /** The job's data. It is kept until the job ends, and for as long as the job is a dead letter. */
   readonly data?: Data
   readonly priority?: number
   /** The number of attempts that have started and count toward the limit. */
@@ -70,13 +70,19 @@ export interface QueueReader<Data> {
   readonly context: BlockContext
   readonly queue: string
   readonly keepMs: number | undefined
-  /** Bounds the search for a job of an earlier release. By default it reads the whole queue. */
+  /**
+   * Maximum number of rows to scan for a job added by an older Dure version, whose position is not recorded. By default
+   * the whole queue is scanned.
+   */
   readonly scannedRowsMax?: number
   /** Decodes job data as a worker does. */
   readonly read: (bytes: Uint8Array) => Promise<Data>
 }
 
-/** Decodes a `job`, `group` or `run` row. `session` is that of the worker that has claimed it. */
+/**
+ * Decodes the row of a waiting, delayed or running job. In the result, `session` is that of the worker that has claimed
+ * it, if any.
+ */
 export function decodeLive(row: StoredRow): {
   readonly job: StoredJob
   readonly session: string | undefined
@@ -90,7 +96,7 @@ export function decodeLive(row: StoredRow): {
   return { job: { ...job, begun: job.begun + 1 }, session: claimed.holder.session }
 }
 
-/** Returns undefined if the job has no row. */
+/** Builds the state of a job from its rows. Returns undefined if it has none. */
 export async function stateOf<Data, Result>(
   reader: QueueReader<Data>,
   id: string,
@@ -108,7 +114,9 @@ export async function stateOf<Data, Result>(
   return Object.fromEntries(fields) as unknown as JobState<Data, Result>
 }
 
-/** Whether a transaction has confirmed the job, and a live worker has yet to store its result. */
+/**
+ * Whether the handler has completed the job with `tx.confirm`, and its worker is alive but has yet to store the result.
+ */
 export async function isResultPending(
   { context, queue }: QueueReader<unknown>,
   id: string,
@@ -119,7 +127,8 @@ export async function isResultPending(
     live === undefined && end !== undefined ? decodeOutcome(queue, id, end.value).pending : undefined
   if (pending === undefined) return false
   if ((await context.store.get(utf8(pending.session), options)).exists) return true
-  // The worker may have stored the result just before it closed its session.
+  // The worker's session is gone, but it may have stored the result just before that. Check whether the outcome row has
+  // changed.
   return (await context.store.get(end!.key, options)).version !== end!.version
 }
 

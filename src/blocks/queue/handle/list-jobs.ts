@@ -17,7 +17,9 @@ import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } f
 const KEYS_PER_PAGE = 500
 /** Jobs are read in batches of this size, to bound the memory for their data. */
 const JOBS_PER_READ = 32
-/** The work of one `readJobPage`. Scanning a row key costs 1. */
+/**
+ * The work limit for reading one page of jobs. Scanning a row key costs 1, and reading a job costs `COST_PER_JOB_READ`.
+ */
 const PAGE_COST_MAX = 20_000
 const COST_PER_JOB_READ = 20
 const BYTES_PER_COST = 500
@@ -41,7 +43,9 @@ export interface ListedJob<Data = unknown, Result = unknown> extends JobState<Da
 
 const listNames: Names<ListJobsOptions> = { state: true, key: true, limit: true, after: true, ...callNames }
 
-/** The kinds of rows in the order of a listing, with the states that they can have. */
+/**
+ * The kinds of job rows in the order in which they are listed, each with the job states that such a row can represent.
+ */
 const KINDS: readonly (readonly [RowKind, readonly JobPhase[]])[] = [
   ['run', ['running', 'waiting', 'delayed']],
   ['job', ['waiting', 'delayed', 'expired']],
@@ -85,11 +89,14 @@ export interface JobPageOptions extends ScanOptions {
 
 export interface JobPage {
   readonly jobs: readonly (ListedJob & { readonly isDeadLetter: boolean })[]
-  /** The `after` of the next page, or undefined if this is the last one. */
+  /** The value to pass as `after` for the next page, or undefined if this is the last one. */
   readonly next: string | undefined
 }
 
-/** Reads one page with bounded work. If a filter rejects many jobs, the page is short or empty, but has `next`. */
+/**
+ * Reads one page of jobs with bounded work. If a filter rejects many jobs, the page may be short or empty although
+ * `next` shows that more follow.
+ */
 export async function readJobPage(
   reader: QueueReader<unknown>,
   { limit, ...options }: JobPageOptions,
@@ -124,7 +131,8 @@ async function* scanJobs<Data, Result>(
   const group = keyOf({}, undefined, key)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
-  // Later adds postpone a debounced job without moving its row, so its key does not show that it is delayed.
+  // Do not prefilter delayed jobs by the due time in their row key if the queue has debounced jobs: later adds postpone
+  // such a job without moving its row.
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
   const matches = (job: JobState): boolean =>
     (state === undefined || job.state === state) && (group === undefined || job.key === group)
@@ -168,7 +176,10 @@ export async function* pagesOfKeys(
   }
 }
 
-/** The jobs of one priority are sorted by due time, so a scan can skip those that are due, or those that are not. */
+/**
+ * Returns a row key to skip ahead to, past jobs that cannot be in the wanted state, or undefined. The jobs of one
+ * priority are sorted by due time, so a scan can skip all that are due, or all that are not.
+ */
 function nextCandidate(
   last: Uint8Array,
   kind: RowKind,
@@ -192,7 +203,9 @@ async function hasDebouncedJobs(
   return false
 }
 
-/** Filters by the key of a row, so that the data of other jobs is not fetched. */
+/**
+ * Whether a job may be in the wanted state, judged by its row key alone, so that the data of other jobs is not fetched.
+ */
 function mayMatch(key: Uint8Array, kind: RowKind, state: JobPhase | undefined, nowMs: number): boolean {
   if (kind !== 'job' && kind !== 'group') return true
   const position = positionOf(key)
@@ -217,7 +230,7 @@ async function readJobs<Data, Result>(
   )
   const jobs = keys.map(async (key, at): Promise<ListedJob<Data, Result>[]> => {
     const { value, version } = stored[at]!
-    // A dead letter also has an outcome, and is listed once.
+    // Skip a row that is gone, and the outcome row of a dead letter, which is already listed from its dead-letter row.
     if (value === undefined || stored[2 * keys.length + at]?.exists) return []
     const row: StoredRow = { key, value, version }
     const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]

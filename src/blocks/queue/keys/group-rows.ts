@@ -6,8 +6,8 @@ const NO_BYTES = new Uint8Array()
 const HASH_HALF = 36 ** 6
 
 /**
- * The sections of the rows of one key, in key order, so that one short scan reads all that is needed to start its next
- * job. Retries that occupy a slot come first, because all other jobs may be waiting for that slot.
+ * The sections into which the rows of one job key are sorted, so that one short scan reads all that is needed to start
+ * its next job. Retries that occupy a concurrency slot precede the other jobs, which may all be waiting for that slot.
  */
 export const Section = { state: 'a', slots: 'b', retriesWithSlot: 'c', retries: 'd', waiting: 'e' } as const
 
@@ -19,14 +19,17 @@ export function sectionOf({ slot, begun, spared = 0 }: JobMetadata): JobSection 
   return begun + spared > 0 ? Section.retries : Section.waiting
 }
 
-/** Stands for a key in rows and ids. It has 12 characters (62 bits), however long the key is. */
+/** Hashes a job key for use in row keys and job ids. The hash has 12 characters (62 bits), however long the key is. */
 export function hashOf(group: string): string {
   const digest = createHash('sha256').update(group).digest()
   const half = (at: number): string => (digest.readUIntBE(at, 6) % HASH_HALF).toString(36).padStart(6, '0')
   return half(0) + half(6)
 }
 
-/** With `rest` omitted, this is the prefix of all rows of the key. */
+/**
+ * Builds the key of a row that belongs to the job key with this hash. Without `rest`, it is the prefix of all such
+ * rows.
+ */
 export const groupKey = (queue: string, hash: string, rest = ''): Uint8Array =>
   rowKey(queue, 'group', `${hash}\0${rest}`)
 
@@ -47,17 +50,22 @@ export const putNotice = (queue: string, hash: string): Operation => ({
   value: NO_BYTES,
 })
 
-/** A turn is a key's place in the round-robin order. Its `id` is the hash of the key. */
+/**
+ * Builds the row key of a turn: a job key's entry in the round-robin order. The turn's `id` is the hash of the job key.
+ */
 export const turnKey = (queue: string, turn: Position): Uint8Array =>
   rowKey(queue, 'next', encodePosition(turn))
 
-/** A turn is encoded like a job without data, so that `JobScanner` can find both. */
+/**
+ * Writes a turn: a job key's entry in the round-robin order. It is encoded like a job without data, so that
+ * `JobScanner` can scan both.
+ */
 export function putTurn(queue: string, turn: Position, isDelayed: boolean): Operation {
   const metadata = { id: turn.id, addedAt: isDelayed ? 0 : turn.dueAt, begun: 0 }
   return { kind: 'put', key: turnKey(queue, turn), value: encodeJob(metadata, NO_BYTES) }
 }
 
-/** The turn at which a delayed job of the key becomes due. */
+/** Returns the round-robin position (turn) that schedules a job key when its delayed job becomes due. */
 export const turnFor = (hash: string, { priority, dueAt }: Position): Position => ({
   id: hash,
   priority,

@@ -8,7 +8,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { rowKey } from '../job-rows.ts'
 
-/** A worker reads the occupied slots of a key whenever it starts one of its jobs. */
+/**
+ * The highest allowed `perKey.concurrency`. It is limited because a worker reads all occupied concurrency slots of a
+ * key whenever it starts one of its jobs.
+ */
 export const CONCURRENCY_MAX = 1_000
 const KEY_CHARACTERS_MAX = 256
 
@@ -30,7 +33,10 @@ export interface KeyOptions<Data> {
    * does not delay the others. A job without a key (`undefined`) is not limited.
    */
   readonly key?: ((data: Data) => string | undefined) | undefined
-  /** Stored when a worker starts, and then applied by all workers. `{}` removes the stored limits. */
+  /**
+   * Concurrency and rate limits for each job key. They are stored when a worker starts, and then applied by all
+   * workers. `{}` removes the stored limits.
+   */
   readonly perKey?: PerKey | undefined
 }
 
@@ -79,8 +85,9 @@ export function keyOf<Data>(
 }
 
 /**
- * Calls `keyOfData` now, while the data is as the caller passed it. If both fail, the error of the encoding wins: a
- * schema explains bad data better than a key function that stumbles over it.
+ * Computes a job's key alongside the encoding of its data. `keyOfData` is called at once, before the caller can mutate
+ * the data. If both fail, the encoding error is thrown, because a schema explains bad data better than an error inside
+ * the key function.
  */
 export async function withKey<Encoded>(
   encoding: Encoded | Promise<Encoded>,
@@ -106,7 +113,7 @@ export function warnOfMissingKey<Data>(
   try {
     if (key?.(data) === undefined) return
   } catch {
-    // The job has no key, and the `key` function does not assign one either.
+    // The `key` function throws for this data, so it would give the job no key either. There is nothing to warn about.
     return
   }
   logOf(context).warnOnce(

@@ -19,7 +19,10 @@ import { readGroup } from './read-group.ts'
 
 /** The maximum number of job keys that are read concurrently. */
 const KEYS_PER_PASS = 128
-/** The session, the pause flag and the limits. */
+/**
+ * The number of comparisons that every commit of this scheduler needs: for the session, the pause flag and the per-key
+ * limits.
+ */
 const PRECONDITIONS_MAX = 3
 
 interface Dependencies {
@@ -27,32 +30,35 @@ interface Dependencies {
   readonly where: string
   readonly session: ClaimSession
   readonly writer: ClaimWriter
-  /** The limits that this worker was started with. */
+  /** The per-key limits that this worker was started with. */
   readonly perKey: PerKey | undefined
   readonly batchSize: number
   readonly breaker: CircuitBreaker
-  /** Whether a retry that the breaker holds back may start now. */
+  /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
   readonly mayProbe: () => boolean
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /** Called with the key of each row that a commit has put. */
   readonly onWritten: (key: Uint8Array) => void
 }
 
-/** Part of a commit. It is applied as a whole, or not at all. */
+/** The changes for one claimed row of a job key. They must all go into the same commit. */
 interface Unit {
   readonly hash: string
-  /** The `taken` row that it deletes. */
+  /** The key of the claimed row (of kind `taken`) that these changes delete. */
   readonly taken: Uint8Array
   readonly started: readonly StoredJob[]
   readonly comparisons: readonly Comparison[]
   readonly operations: readonly Operation[]
 }
 
-/** Starts the jobs of the keys whose turns this worker has claimed, within their limits. */
+/**
+ * Starts jobs that have a key, within the per-key limits. It serves the job keys whose turn in the round-robin order
+ * this worker has claimed.
+ */
 export class KeyScheduler {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies
-  /** The keys of this worker's `taken` rows, by the hash of their key. */
+  /** The row keys of the turns and notices that this worker has claimed, by the hash of their job key. */
   readonly #taken = new Map<string, Set<Uint8Array>>()
   #lease: Lease | undefined
   #frontier: PlanInput['frontier']
@@ -63,13 +69,16 @@ export class KeyScheduler {
     this.#dependencies = dependencies
   }
 
-  /** Whether claimed turns wait for `serve`. Those of an ended session are left to `JobRecovery`. */
+  /**
+   * Whether this worker has claimed job keys that `serve` has yet to process. If its session has ended, they are left
+   * to `JobRecovery`.
+   */
   get hasTurns(): boolean {
     if (this.#lease?.signal.aborted) this.#taken.clear()
     return this.#taken.size > 0
   }
 
-  /** Takes over the `taken` rows of a claim. */
+  /** Remembers the rows of job keys (turns and notices) that a claim has taken, for `serve` to process. */
   hold(keys: readonly Uint8Array[], lease: Lease, frontier: PlanInput['frontier']): void {
     this.#lease = lease
     this.#frontier = frontier
@@ -80,8 +89,8 @@ export class KeyScheduler {
   }
 
   /**
-   * Starts up to `free` jobs, passes them to `start`, and requeues the keys. Turns whose commit is refused or fails stay
-   * with this worker, for the next call.
+   * Starts up to `free` jobs of the claimed job keys, passes them to `start`, and puts the keys back into the
+   * round-robin order. If a commit is refused or fails, its keys stay claimed by this worker for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
     const { queue, writer, batchSize, onMalformed } = this.#dependencies
@@ -107,8 +116,8 @@ export class KeyScheduler {
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })
-    // A key may have several `taken` rows. The first is deleted in the commit of the key's plan. Until then it keeps
-    // the key from being lost, so the other rows can be deleted in any commit.
+    // This worker may have claimed several rows for one job key. The first is deleted in the commit that applies the
+    // key's plan. Until then it ensures that the key is not forgotten, so the others can be deleted in any commit.
     const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
       [...this.#taken.get(hash)!].map((key, at) => {
         const { started, comparisons, operations } =
@@ -135,7 +144,10 @@ export class KeyScheduler {
       if (outcome.status === 'rejected') throw outcome.reason
   }
 
-  /** Replaces the claimed turns by notices, for other workers. */
+  /**
+   * Gives up the job keys that this worker has claimed. It replaces each claimed row by a notice, which makes another
+   * worker serve the key.
+   */
   async release(): Promise<void> {
     const { store } = this.#context
     for (const [hash, keys] of this.#taken) {
@@ -149,7 +161,10 @@ export class KeyScheduler {
     }
   }
 
-  /** Returns a predicate for one pass. If a probe may start, it lets the first held-back retry through. */
+  /**
+   * Returns a predicate that says whether the circuit breaker delays a job, for one scheduling pass. If a probe may
+   * start, it lets the first delayed retry through.
+   */
   #holdsBackAllButProbe(): (job: StoredJob) => boolean {
     const { breaker, mayProbe } = this.#dependencies
     let probe: StoredJob | undefined
@@ -182,8 +197,8 @@ export class KeyScheduler {
     } catch (error) {
       if (hasFailed(error)) throw error
       const [written] = await writer.findWritten(attempt)
-      // A commit that starts no job writes no labelled row, so its outcome stays unknown. Planning its turns again is
-      // harmless.
+      // No claimed job was found. Either the commit failed, or it started no job and so left no row that shows its
+      // outcome. Rethrow: planning the same job keys again is harmless.
       if (written === undefined) throw error
       for (const job of jobs) start(writer.claimed(attempt, job, written.version))
     }
@@ -200,7 +215,8 @@ export class KeyScheduler {
   async #readLimits(): Promise<StoredLimits> {
     const { queue, where, perKey } = this.#dependencies
     let limits = await readLimits(this.#context, queue)
-    // The queue was removed while this worker was running.
+    // Store this worker's per-key limits again if they are missing, which happens if the queue was removed while it
+    // ran.
     if (perKey !== undefined && limits.row.version === absent) {
       await storeLimits(this.#context, { queue, where }, perKey)
       limits = await readLimits(this.#context, queue)
@@ -217,15 +233,16 @@ export class KeyScheduler {
 }
 
 /**
- * Writes the turn of a delayed job again if it was claimed before its due time. Such turns are the only ones with
- * `order` 0. The plan cannot recreate them, because it reads only the first jobs of the key.
+ * If a turn (the row that schedules a job key) for a delayed job was claimed before its due time, returns the operation
+ * that writes it back. Such turns are the only ones with `order` 0. Planning cannot recreate them, because it reads
+ * only the first jobs of the key.
  */
 function restoreIfEarly(queue: string, taken: Uint8Array, nowMs: number): Operation[] {
   const turn = positionOf(taken)
   return turn?.order === 0 && turn.dueAt > nowMs ? [putTurn(queue, turn, true)] : []
 }
 
-/** The operations of a unit, with the `run` rows of its jobs. */
+/** Returns all operations for one claimed job key, including those that store its started jobs as running. */
 const operationsOf = (queue: string, { operations, started }: Unit, holder: Holder): Operation[] => [
   ...operations,
   ...started.map((job) => putRunning(queue, job, holder)),

@@ -9,21 +9,25 @@ import type { PerKey } from './key-limits.ts'
 import type { Group, GroupState } from './read-group.ts'
 
 /**
- * A key that was idle goes before the keys that were served within this time, as a new flow does in fair queueing. The
- * head start is bounded, so that a stream of new keys cannot starve the others.
+ * How far a job key that was idle is moved ahead in the round-robin order: it goes before the keys served within this
+ * time, as a new flow does in fair queueing. The head start is bounded, so that a stream of new keys cannot starve the
+ * others.
  */
 const HEAD_START_MS = 60_000
 /**
- * The polling interval for a key whose next job has a higher priority than its running jobs. The turns that those jobs
- * write when they end have their own, lower priority, and would delay the next job.
+ * How often to recheck a job key whose next job waits for a concurrency slot and has a higher priority than its running
+ * jobs. When those end, they reschedule the key at their own, lower priority, which would delay the next job.
  */
 const PRIORITY_POLL_MS = 1_000
 const HELD_BACK_POLL_MS = { min: 1_000, max: 60_000 } as const
 
-/** A key whose turns or notices this worker has claimed. */
+/**
+ * A job key that this worker is about to serve, because it has claimed the key's turn in the round-robin order or its
+ * notice of a new job.
+ */
 export interface Visit {
   readonly group: Group
-  /** Empty if only a notice was claimed. */
+  /** The key's claimed entries in the round-robin order. Empty if only its notice of a new job was claimed. */
   readonly turns: readonly Position[]
   readonly hasNotice: boolean
 }
@@ -32,11 +36,14 @@ export interface PlanInput {
   readonly queue: string
   readonly visits: readonly Visit[]
   readonly limits: PerKey
-  /** The worker's free slots. */
+  /** The number of free concurrency slots of this worker. */
   readonly free: number
-  /** How many jobs a key starts in one round. */
+  /** How many jobs one job key starts in each round of the round-robin. */
   readonly batchSize: number
-  /** If more work is waiting: the position up to which this worker has claimed. Later work must not be overtaken. */
+  /**
+   * The queue position up to which this worker has claimed, if more work is waiting behind it. A job key must not start
+   * more jobs ahead of that work.
+   */
   readonly frontier: Pick<Position, 'priority' | 'dueAt' | 'order'> | undefined
   readonly nextMoment: () => Moment
 }
@@ -60,8 +67,9 @@ interface Contender {
 }
 
 /**
- * Decides which jobs start, and where each key queues next. Every plan keeps the invariant that a key with a startable
- * job has a turn or a notice, or a running job that will write a turn.
+ * Decides which jobs with a key start now, and where each key goes in the round-robin order. Every plan keeps the
+ * invariant that a key with a startable job will be served again: it has a turn in that order, a notice of a new job,
+ * or a running job that writes a turn when it ends.
  */
 export function planTurns(input: PlanInput): GroupPlan[] {
   const now = input.nextMoment()
@@ -76,8 +84,8 @@ export function planTurns(input: PlanInput): GroupPlan[] {
       contenders.set(visit, { place: placeOf(visit, priority, input.nextMoment), jobs, count: 0 })
       return true
     }
-    // The key already has a turn in the queue. That turn is written again, because another worker may have claimed it
-    // without seeing the new job.
+    // The job key already has a turn in the round-robin order, so start nothing now. Write that turn again, because
+    // another worker may have claimed it without seeing the new job.
     plans.push({
       hash: visit.group.hash,
       started: [],
@@ -91,19 +99,25 @@ export function planTurns(input: PlanInput): GroupPlan[] {
     inOrder.map(([, contender]) => contender),
     input,
   )
-  // The served keys queue again in the order in which they were served.
+  // The job keys that were served rejoin the round-robin order in the order in which they were served.
   for (const [visit, contender] of inOrder) plans.push(planOf(input, visit, contender))
   for (const visit of visits) if (!contenders.has(visit)) plans.push(planOf(input, visit, undefined))
   return plans
 }
 
-/** How many jobs the rate limit allows now: those of 100 ms, so that a high rate does not need a commit per job. */
+/**
+ * How many jobs of a key its rate limit allows now. Up to 100 ms worth are allowed at once, so that a high rate does
+ * not need a commit per job.
+ */
 function burstOf({ state }: Group, { perSecond }: PerKey, nowMs: number): number {
   if (perSecond === undefined) return Number.POSITIVE_INFINITY
   return (state?.nextAt ?? 0) > nowMs ? 0 : Math.ceil(perSecond / 10)
 }
 
-/** The key's own turn, unless this worker has just claimed it. */
+/**
+ * Returns the job key's turn that still waits in the round-robin order. Undefined if it has none, or if this worker has
+ * just claimed it.
+ */
 function queuedTurn({ group, turns }: Visit): Position | undefined {
   const turn = group.state?.turn
   return turn !== undefined && turns.some((each) => comparePlaces(each, turn) === 0) ? undefined : turn
@@ -124,7 +138,7 @@ type Place = NonNullable<PlanInput['frontier']>
 const comparePlaces = (left: Place, right: Place): number =>
   right.priority - left.priority || left.dueAt - right.dueAt || (left.order ?? 0) - (right.order ?? 0)
 
-/** Deals out the free slots by priority, and within a priority one per key and round. */
+/** Divides the worker's free concurrency slots among the job keys: by priority, and round-robin within a priority. */
 function shareSlots(contenders: readonly Contender[], { free, frontier, batchSize }: PlanInput): void {
   const mayStart = ({ place, jobs, count }: Contender): boolean => {
     if (count === jobs.length) return false
@@ -172,12 +186,14 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
   const needed = wasPassedOver
     ? contender.place
     : nextTurn(visit.group, started.length, { nextAt, priority }, now)
-  // A queued turn is never deleted, because another worker may rely on it. It is reused if it comes early enough.
+  // Reuse the job key's existing turn in the round-robin order if it comes early enough. It is never deleted, because
+  // another worker may rely on it.
   const queued = queuedTurn(visit)
   const turn =
     queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
   if (turn !== undefined) operations.push(putTurn(queue, turn, turn.dueAt > now.atMs))
-  // A delayed job has a turn already, unless a job that shared it was removed, or the worker that had claimed it died.
+  // Write the turns that schedule this key when its delayed jobs are due. They normally exist already, but one is
+  // missing if a job that shared it was removed, or if the worker that had claimed it died.
   if (visit.hasNotice || turn === undefined) {
     for (const job of delayed)
       if (job.dueAt !== NEVER) operations.push(putTurn(queue, turnFor(hash, job), true))
@@ -206,7 +222,10 @@ function nextStartAt(
   return nextAt !== undefined && nextAt > nowMs ? nextAt : undefined
 }
 
-/** The turn of a key after `started` of its jobs. It needs none if it is empty, or if a running job will write one. */
+/**
+ * Returns a job key's next position in the round-robin order, after `started` of its jobs have started. Undefined if it
+ * has no more jobs, or if a running job will reschedule the key when it ends.
+ */
 function nextTurn(group: Group, started: number, state: GroupState, now: Moment): Position | undefined {
   const { hash: id, startable, next, heldBack } = group
   const at = ({ priority }: StoredJob, dueAt: number): Position => ({

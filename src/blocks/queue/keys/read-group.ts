@@ -7,35 +7,36 @@ import { decodeJobOrError, isDue, type Position, rankOf, type StoredJob } from '
 import { groupKey, Section } from './group-rows.ts'
 import { CONCURRENCY_MAX } from './key-limits.ts'
 
-/** Keeps the jobs that one key starts at once within one commit. */
+/** Maximum number of jobs that one job key starts at once, so that they fit into one commit. */
 const JOBS_MAX = 24
 const BYTES_MAX = 400_000
 /**
- * The most slot rows that the first page allows for; further slots are read by a separate request. With a larger page,
- * a key with few occupied slots would return many job rows instead, and those may be large.
+ * Maximum number of a job key's concurrency slot rows that the first read allows for; further slots are read by a
+ * separate request. With a larger page, a key with few occupied slots would return many job rows instead, and those may
+ * be large.
  */
 const SLOTS_PER_PAGE = 16
 
-/** The row of a key that has work. It is stored as JSON, so the field names are fixed. */
+/** The scheduling state of a job key that has work. It is stored as JSON, so the field names are fixed. */
 export interface GroupState {
   /** The turn that represents the key in the round-robin order. Any other turn of the key is redundant. */
   readonly turn?: Position | undefined
   /** The earliest time at which the rate limit allows another attempt. */
   readonly nextAt?: number | undefined
-  /** The lowest priority of the jobs that occupy its slots. */
+  /** The lowest priority of the jobs that occupy this key's concurrency slots. */
   readonly priority?: number | undefined
 }
 
-/** The state of a key, and the head of its jobs. */
+/** What was read of one job key: its scheduling state, and its first jobs. */
 export interface Group {
   readonly hash: string
-  /** Undefined if the key was idle. */
+  /** The job key's scheduling state. Undefined if the key was idle. */
   state: GroupState | undefined
   stateRow: Comparison
   readonly slots: Set<number>
   /** Due jobs that the concurrency limit allows to start, in order. */
   readonly startable: StoredJob[]
-  /** The next due job after those, and whether it has to wait for a slot. */
+  /** The first due job after those in `startable`, and whether it has to wait for a concurrency slot of its key. */
   next?: { readonly job: StoredJob; readonly needsSlot: boolean }
   /** The first job that is not due, of each priority that was read. */
   readonly delayed: StoredJob[]
@@ -53,7 +54,10 @@ interface GroupQuery {
   readonly holdsBack: (job: StoredJob) => boolean
 }
 
-/** Reads the head of a key. That takes one request, one more for each priority that has only delayed jobs, and two more if many slots are occupied. */
+/**
+ * Reads the state and the first jobs of a job key. That takes one request, one more for each priority that has only
+ * delayed jobs, and two more if many concurrency slots are occupied.
+ */
 export async function readGroup({ store, runtime }: BlockContext, query: GroupQuery): Promise<Group> {
   const { queue, hash, concurrency, holdsBack } = query
   const count = Math.min(query.count, JOBS_MAX)
@@ -74,7 +78,7 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
   let readsSlots = false
   let slotsNeeded = 0
   let sizeBytes = 0
-  /** The section and priority whose remaining jobs cannot start. */
+  /** The row key prefix of jobs to skip, because none of the remaining jobs of that section and priority can start. */
   let skipped: string | undefined
   for (let from = prefix; ; ) {
     const [to, limit] = readsSlots ? [afterSlots, CONCURRENCY_MAX] : [prefixEnd(prefix), pageRows]

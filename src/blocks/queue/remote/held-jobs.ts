@@ -12,21 +12,24 @@ import { attemptName } from '../running-jobs.ts'
 import { decodeLease, REMOTE_WORKER, type StoredLease } from './remote-lease.ts'
 import type { JobTicket, TicketResult } from './remote-types.ts'
 
-/** A row may hold a megabyte of job data. */
+/** Maximum number of job rows per read. It is limited because a row may hold a megabyte of job data. */
 const KEYS_PER_READ = 64
 
 type QueueRef = Pick<QueueReader<unknown>, 'context' | 'queue'>
 
-/** A job whose ticket is valid. */
+/** A job that a remote worker still holds: its ticket (job id and fencing token) is valid. */
 export interface HeldJob {
-  /** It counts the current attempt, and has the latest progress. */
+  /** The job, with its latest progress. Its attempt count includes the current attempt. */
   readonly job: StoredJob
   readonly checkpoint: Comparison
   readonly session: Comparison
   readonly lease: StoredLease
 }
 
-/** Reads the job of each ticket. An element is undefined if its claim has ended. */
+/**
+ * Reads the job of each ticket (a job id and fencing token). An element of the result is undefined if that claim has
+ * ended.
+ */
 export async function readHeld(
   source: QueueRef,
   tickets: readonly JobTicket[],
@@ -57,8 +60,9 @@ export async function readHeld(
 }
 
 /**
- * Reads the `run` row of each ticket. Most job ids contain the position of their job. For the others, a locator row
- * holds the position; it is written at the latest when the job is handed to the remote worker.
+ * Reads the row of the running job for each ticket. Most job ids contain the queue position that is part of that row's
+ * key. For the others, a locator row holds the position; it is written at the latest when the job is handed to the
+ * remote worker.
  */
 async function readRunRows(
   { context, queue }: QueueRef,
@@ -89,10 +93,13 @@ async function readRunRows(
   return rows
 }
 
-/** A refused ticket. `isCompleted` means that this very attempt has completed the job. */
+/**
+ * The response to a remote worker whose claim on a job has ended. `isCompleted` means that the same attempt has already
+ * completed the job.
+ */
 export type Refusal = Extract<TicketResult, { ok: false }> & { readonly isCompleted: boolean }
 
-/** Finds out why the claim of a ticket has ended. */
+/** Finds out why a remote worker's claim on a job has ended. */
 export async function refusalOf(
   { context, queue }: QueueRef,
   { id, token }: JobTicket,

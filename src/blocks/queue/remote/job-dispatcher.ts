@@ -18,16 +18,28 @@ import { JobHandover, type Offer, type Recipient } from './job-handover.ts'
 import { disabledBreaker } from './remote-failures.ts'
 import type { RemoteJob } from './remote-types.ts'
 
-/** A dispatcher stops this long after its last poll or heartbeat. Until then it fires the queue's schedules. */
+/**
+ * How long a dispatcher keeps running after the last poll or heartbeat of a remote worker. Until it stops, it also runs
+ * the queue's stored schedules.
+ */
 export const LINGER_MS = 60_000
-/** How long a poll whose wait is over may take to check the queue, by default. */
+/**
+ * The default timeout for the final scan of the queue, which a remote worker's poll makes after its `waitMs` before it
+ * returns no jobs.
+ */
 const CHECK_TIMEOUT_MS = 10_000
-/** Replaces `CHECK_TIMEOUT_MS` if the queue has a rate limit, because the check may be waiting for the limiter. */
+/**
+ * How long a poll on a rate-limited queue waits for its final scan after `waitMs`, before it returns no jobs. It is
+ * short because that scan may be blocked by the rate limiter.
+ */
 const LIMITED_CHECK_MS = 1_000
-/** Callers choose the names of queues, so the number of lingering dispatchers needs a bound. */
+/**
+ * Maximum number of idle dispatchers that keep running. There is one per queue, and callers choose the queue names, so
+ * it needs a bound.
+ */
 const IDLE_DISPATCHERS_MAX = 256
 
-/** One call of `claim`. */
+/** One long poll for jobs: a call of `queue.remote.claim`. */
 export interface PollRequest extends Recipient {
   readonly max: number
   readonly waitMs: number
@@ -36,16 +48,18 @@ export interface PollRequest extends Recipient {
 }
 
 interface Poll extends PollRequest {
-  /** Whether jobs are being handed to it. */
+  /** Whether claimed jobs are being handed to this poll. */
   isServed: boolean
-  /** Whether its wait is over. It ends with the next full scan that finds nothing. */
+  /** Whether the poll's `waitMs` has passed. It then ends with the next scan of the whole queue that finds nothing. */
   isDue: boolean
   readonly end: (outcome: RemoteJob<unknown>[] | { readonly error: unknown }) => void
 }
 
 const dispatchers = new WeakMap<BlockContext, Map<string, JobDispatcher>>()
 
-/** Returns the dispatcher that all polls of this client share, and starts it if there is none. */
+/**
+ * Returns the dispatcher that serves all of this client's remote polls for one queue, and starts it if there is none.
+ */
 export function dispatcherOf(context: BlockContext, queue: string, perSecond?: number): JobDispatcher {
   const running = dispatchers.get(context) ?? new Map<string, JobDispatcher>()
   dispatchers.set(context, running)
@@ -65,7 +79,10 @@ interface DispatcherOptions {
   readonly onStop: () => void
 }
 
-/** Claims as many jobs of a queue as its waiting polls ask for, and hands them over. It holds no job beyond that. */
+/**
+ * Claims jobs of a queue for remote workers, and hands them to their waiting polls. It claims only as many as those
+ * polls ask for.
+ */
 class JobDispatcher {
   readonly #context: BlockContext
   readonly #options: DispatcherOptions
@@ -77,7 +94,7 @@ class JobDispatcher {
   readonly #handover: JobHandover
   readonly #closable: Closable
   readonly #closing = new AbortController()
-  /** Ends the claimer's wait for a change. */
+  /** Aborting this wakes the job claimer while it waits for the queue to change. */
   #waiting = new AbortController()
   /** The waiting polls, in order of arrival. */
   readonly #polls = new Set<Poll>()
@@ -166,7 +183,10 @@ class JobDispatcher {
     return this.#closable.close()
   }
 
-  /** Never rejects. A loop ends without being stopped only if the store was closed. */
+  /**
+   * Runs the loops that claim jobs and fire schedules, and closes the dispatcher when either ends. Unless it was
+   * stopped, that happens only if the store was closed. Never rejects.
+   */
   async #run(parent: BackgroundTask): Promise<void> {
     const { queue } = this.#options
     const { signal } = this.#closing
@@ -193,7 +213,10 @@ class JobDispatcher {
     this.keepRunning()
   }
 
-  /** Called when a scan starts. Returns a function that ends the polls whose wait had already expired at that time. */
+  /**
+   * Called when a scan of the queue starts. Returns a function to call if it finds nothing, which ends the polls whose
+   * wait had already expired when the scan started.
+   */
   #beginCheck(): (() => void) | undefined {
     const due = [...this.#polls].filter(({ isDue, isServed }) => isDue && !isServed)
     if (due.length === 0) return undefined
@@ -260,7 +283,10 @@ class JobDispatcher {
     void work.finally(() => this.#inFlight.delete(work))
   }
 
-  /** Jobs that were handed over stay claimed. Those on their way to a poll return to the queue. */
+  /**
+   * Stops the dispatcher. Jobs that remote workers have received stay claimed, and those not handed over yet return to
+   * the queue.
+   */
   async #stop(): Promise<void> {
     const where = this.#where
     this.#options.onStop()

@@ -35,7 +35,7 @@ interface Dependencies {
   readonly queue: string
   readonly where: string
   readonly parent: BackgroundTask
-  /** Called with the key of each row that was put. */
+  /** Called with the key of each row that a commit has written. */
   readonly onWritten: (key: Uint8Array) => void
 }
 
@@ -54,7 +54,10 @@ export class JobHandover {
     this.#task = new BackgroundTask(context, { where, parent, action: 'hand jobs to remote workers' })
   }
 
-  /** Returns undefined for a job that is not to run, once the reason is stored: it has expired, or is postponed or exhausted. */
+  /**
+   * Prepares a claimed job for a remote worker. If it has expired, is postponed or has no attempts left, this stores
+   * that outcome and returns undefined.
+   */
   async prepare(found: ClaimedJob, { reader, lease }: Recipient): Promise<Offer | undefined> {
     const target = { outcomes: outcomesOf(reader, found), where: this.#dependencies.where }
     const prepared = needsPreparation(found)
@@ -74,7 +77,10 @@ export class JobHandover {
     }
   }
 
-  /** Returns the offers with the versions of their relabelled rows. It leaves out the jobs that were cancelled meanwhile. */
+  /**
+   * Transfers the claims on these jobs from this process to the remote worker's lease. Returns the jobs with their new
+   * row versions, except those that were cancelled meanwhile.
+   */
   async transfer(offers: readonly Offer[], lease: RemoteLease): Promise<Offer[]> {
     const commits: Promise<Offer[]>[] = []
     for (let remaining = offers; remaining.length > 0; ) {
@@ -97,7 +103,10 @@ export class JobHandover {
     await this.#store(claimed, { operations: [{ kind: 'delete', key: claimed.key }, ...requeued] })
   }
 
-  /** A ticket has only the id of its job, so a job whose id does not contain its position gets a locator. */
+  /**
+   * Returns the operations that make the remote worker the holder of a job. That worker later sends only the job's id,
+   * so if the id does not contain the job's queue position, a locator row records it.
+   */
   #relabel(claimed: ClaimedJob, holder: Holder): Operation[] {
     const { queue } = this.#dependencies
     const job = { ...claimed, begun: claimed.begun - 1 }
@@ -106,8 +115,9 @@ export class JobHandover {
   }
 
   /**
-   * Repeats the commit until its outcome is known. Each repeat compares the same rows, so at most one is applied. If the
-   * session of this process ends first, the jobs are recovered like those of any dead worker.
+   * Commits the handover of jobs to a remote worker, and repeats it until its outcome is known. Each repeat compares
+   * the same rows, so at most one is applied. If the session of this process ends first, the jobs are recovered like
+   * those of any dead worker.
    */
   async #commit(
     all: readonly { readonly offer: Offer; readonly operations: readonly Operation[] }[],
@@ -138,7 +148,8 @@ export class JobHandover {
           batch = unchanged
           continue
         }
-        // Every row has changed, perhaps by an earlier attempt whose response was lost.
+        // Every row has changed, perhaps by an earlier attempt of this commit whose response was lost. Read the rows to
+        // find out.
         const rows = await getMany(
           store,
           comparisons.map(({ key }) => key),

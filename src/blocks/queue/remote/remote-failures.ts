@@ -9,18 +9,27 @@ import type { RemoteLease } from './remote-lease.ts'
 
 type Source = Omit<QueueReader<unknown>, 'read'>
 
-/** A breaker that never opens. The failures of a remote worker may each reach another process, so none can count them. */
+/**
+ * Creates a circuit breaker that never opens, for remote workers. Each of their failures may be reported to a different
+ * process, so no process can count them all.
+ */
 export const disabledBreaker = ({ runtime }: BlockContext): CircuitBreaker =>
   new CircuitBreaker(runtime.clock, { attempts: 1 })
 
-/** A server does not know the options of the application's queue, so the `keepMs` that a job was added with applies. */
+/**
+ * Returns where and for how long a job's outcome is stored. A server does not know the options of the application's
+ * queue, so it uses the `keepMs` that the job was added with.
+ */
 export const outcomesOf = ({ context, queue, keepMs }: Source, job: StoredJob): Outcomes => ({
   runtime: context.runtime,
   queue,
   keepMs: keepMs ?? job.keepMs,
 })
 
-/** The writes that end a failed attempt, as a worker with the options of the lease would make them. */
+/**
+ * Returns the writes that end a remote worker's failed attempt. It applies the retry options stored with that worker's
+ * lease, as a local worker would.
+ */
 export function failureCompletion(
   source: Source,
   { job, lease }: { readonly job: StoredJob; readonly lease: RemoteLease },

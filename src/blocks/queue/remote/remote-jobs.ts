@@ -103,12 +103,13 @@ export class RemoteJobs<Data, Result> {
         ...putProgress(queue, { id: job.id, progress: reports[at] }),
       ],
     }))
-    // The schedules of a queue also have to fire while all its workers are busy.
+    // A valid heartbeat keeps the dispatcher running, so that the queue's schedules fire even while all remote workers
+    // are busy and none polls.
     if (refusals.includes(undefined)) dispatcherOf(context, queue).keepRunning()
     return resultsOf(tickets, refusals)
   }
 
-  /** Completes the jobs. Repeating a completion succeeds, for as long as the job's result is kept. */
+  /** Completes the jobs. Repeating the call for a job also succeeds, for as long as its result is kept. */
   async complete(
     jobs: readonly JobSuccess<Result>[],
     options: CallOptions = {},
@@ -132,7 +133,7 @@ export class RemoteJobs<Data, Result> {
     const failures = jobs.map((job) => [job.error, actionOf(job)] as const)
     const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => {
       const { operations, report } = failureCompletion(this.#reader, held, ...failures[at]!)
-      // A snooze has no report, and is not a failure.
+      // Count the attempt as failed in the statistics, unless the job was snoozed, in which case `report` is undefined.
       const reportFailure = (): void => {
         report?.()
         this.#count(held, true)
@@ -143,8 +144,9 @@ export class RemoteJobs<Data, Result> {
   }
 
   /**
-   * Turns a ticket into a claim for `holding` and for `tx.confirm`, which completes the job with `result` in the commit
-   * of the transaction. Throws `lease-lost` or `job-cancelled` if the claim has ended. Its signal never fires.
+   * Turns a remote job's id and fencing token into a claim for `holding` and for `tx.confirm`, which completes the job
+   * with `result` in the commit of the transaction. Throws `lease-lost` or `job-cancelled` if the claim has ended. Its
+   * signal never fires.
    */
   async attach(job: JobSuccess<Result>, options: CallOptions = {}): Promise<Claim> {
     const reader = this.#reader
@@ -155,7 +157,7 @@ export class RemoteJobs<Data, Result> {
       const { code, message } = await refusalOf(reader, tickets[0]!, options)
       throw new DureError(code, message)
     }
-    // A heartbeat may store progress after this read, so the row is deleted if the read did not find it.
+    // A heartbeat may store progress after this read, so the progress row is deleted even if the read did not find it.
     const ending = { ...held.job, hasProgress: true }
     const { key, version } = ending
     return claimOf(reader.context.store, [{ key, version }], new AbortController().signal, {

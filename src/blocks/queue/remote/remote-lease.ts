@@ -12,14 +12,17 @@ export interface RemoteLease {
 }
 
 export interface StoredLease extends RemoteLease {
-  /** The time of the handover, in milliseconds since 1970. */
+  /** When the jobs were handed to the remote worker, in milliseconds since 1970. */
   readonly claimedAt: number
 }
 
-/** The first part of the label of a `run` row that a remote worker holds. */
+/** The worker name in the label of a claimed job's row if a remote worker holds the job. */
 export const REMOTE_WORKER = 'remote'
 
-/** Creates or renews the lease. The claims that name this session row are valid until it expires. */
+/**
+ * Creates or renews a remote worker's lease, which is a session row with a TTL. The job claims that name this row are
+ * valid until it expires.
+ */
 export const putLease = (
   key: Uint8Array,
   { leaseMs, attempts, backoffMs, claimedAt }: StoredLease,

@@ -45,7 +45,9 @@ export interface RemoteJob<Data> extends JobTicket {
 }
 
 export interface JobHeartbeat extends JobTicket {
-  /** Any JSON value of up to 64 KiB, for `queue.get(id)` and for later attempts. */
+  /**
+   * The job's progress: any JSON value of up to 64 KiB. It is shown by `queue.get(id)`, and passed to later attempts.
+   */
   readonly progress?: unknown
 }
 
@@ -56,11 +58,17 @@ export interface JobSuccess<Result> extends JobTicket {
 export interface JobFailure extends JobTicket {
   /** An `Error`, or anything with its fields. It is required unless the job is snoozed. */
   readonly error?: unknown
-  /** Like the result of a worker's `onError` (default `retry`). `{ snoozeMs: 0 }` returns a job without using an attempt. */
+  /**
+   * What to do with the job, with the same values that a worker's `onError` returns (default `retry`). `{ snoozeMs: 0
+   * }` requeues it without using an attempt.
+   */
   readonly action?: AfterError | undefined
 }
 
-/** The result of a call for one ticket. A refused ticket has changed nothing, and its worker should stop working on the job. */
+/**
+ * The result of a heartbeat, completion or failure for one job. If it is refused, nothing has changed, and the worker
+ * should stop working on the job.
+ */
 export type TicketResult =
   | { readonly id: string; readonly ok: true }
   | {

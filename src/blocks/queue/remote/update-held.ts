@@ -10,23 +10,26 @@ import { withoutRepeats } from '../job-moves.ts'
 import { type HeldJob, type Refusal, readHeld, refusalOf } from './held-jobs.ts'
 import type { JobTicket } from './remote-types.ts'
 
-/** An update compares the job's row and one more. */
+/** Maximum number of job updates per commit. It is half the commit limit, because each update compares two rows. */
 const UPDATES_PER_COMMIT_MAX = limits.commitOperationsMax / 2
 
-/** The writes for one ticket. They apply only if the job's row and `unchanged` are as they were read. */
+/**
+ * The writes that update one job for a remote worker. They apply only if the job's row and the row in `unchanged` have
+ * not changed since they were read.
+ */
 export interface Update extends Completion {
   readonly unchanged: Comparison
 }
 
 interface Planned extends Update {
-  /** The index of its ticket. */
+  /** The index of this job in the caller's list of tickets. */
   readonly at: number
   readonly claim: Comparison
 }
 
 /**
- * Applies an update to each job whose ticket is valid, and returns a refusal in the place of each other ticket. After an
- * error, some of the updates may have been applied.
+ * Applies an update to each job that the remote worker still holds. The result has a refusal at the index of each other
+ * job. After an error, some of the updates may have been applied.
  */
 export async function updateHeld(
   source: Pick<QueueReader<unknown>, 'context' | 'queue'>,
@@ -51,7 +54,7 @@ export async function updateHeld(
       }),
     )
     const conflicts: number[] = []
-    // One commit at a time: those of a heartbeat all rewrite the same lease.
+    // Send the commits one at a time, because those of a heartbeat all rewrite the same lease row, and would conflict.
     while (planned.length > 0) {
       const batch = planned.splice(0, countThatFits(planned.slice(0, UPDATES_PER_COMMIT_MAX)))
       if (await commit(source.context, batch, call)) hasWritten = true

@@ -6,15 +6,18 @@ import { never } from './in-flight.ts'
 
 export interface LockEvents {
   readonly onReleased: () => void
-  /** A lock could not be acquired. Returns true if that ends the run, so that the function must not see the error. */
+  /**
+   * Called when a lock could not be acquired. Returns true if that ends this run of the saga, in which case the saga
+   * function must not see the error.
+   */
   readonly onFailed: (error: unknown, lock: string) => boolean
 }
 
 const abandoned = Symbol('abandoned')
 
 /**
- * The locks that one run of a saga function takes around its steps. A step never returns once the run has ended or its
- * branch has lost a race. The function then cannot release its lock, so this class does.
+ * Tracks the locks that one run of a saga function takes around its steps. A step never returns once the run has ended
+ * or its branch of a `steps.race` has lost. The function then cannot release its lock, so this class does.
  */
 export class BodyLocks {
   readonly #runtime: BlockRuntime
@@ -57,12 +60,12 @@ export class BodyLocks {
     }
   }
 
-  /** Whether a lock is being acquired or released, or its function runs code other than steps. */
+  /** Whether the saga function is acquiring or releasing a lock, or runs code other than steps while it holds one. */
   get isBusy(): boolean {
     return [...this.#locks].some((lock) => this.#callsInside(lock).length === 0)
   }
 
-  /** A step that waits while a lock is held around it. */
+  /** The name of a step that is waiting while the saga function holds a lock around it, if any. */
   get waitingStep(): string | undefined {
     const claimed = [...this.#locks].filter(({ branch }) => !hasLost(branch))
     return claimed.flatMap((lock) => this.#callsInside(lock)).find(({ frame }) => !hasLost(frame.branch))
@@ -74,7 +77,10 @@ export class BodyLocks {
     this.releaseAbandoned()
   }
 
-  /** Releases the locks whose functions wait for a step that will not settle. It first lets recorded steps return. */
+  /**
+   * Releases the locks held around a step that will never return, because the run has ended or its race branch has
+   * lost. It waits one timer tick, so that steps with a stored result can return first.
+   */
   releaseAbandoned(): void {
     if (this.#locks.size === 0) return
     this.#runtime.timer(0, () => {

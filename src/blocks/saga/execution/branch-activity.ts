@@ -1,34 +1,40 @@
 import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
 
-/** How long a race waits for a branch that runs code other than steps. */
+/**
+ * How long `steps.race` delays its other branches for a branch that is running code other than steps, and so may be
+ * about to win.
+ */
 const ACTIVE_MS_MAX = 5_000
 /**
- * Replaces `ACTIVE_MS_MAX` before the branch's first event. It is shorter because the branch may await a promise that
- * another branch of the race resolves.
+ * How long `steps.race` waits for a branch that runs code other than steps before any of its steps has ended. It is
+ * shorter than `ACTIVE_MS_MAX` because the branch may await a promise that another branch resolves.
  */
 const FIRST_MS_MAX = 1_000
 /**
- * Replaces `FIRST_MS_MAX` while a step that began outside the race is pending. The branch may simply be awaiting that
- * step, and there is no way to detect whether it is.
+ * How long `steps.race` waits for a branch that has completed no step, while a step that began outside the race is
+ * pending. It is short because the branch may simply be awaiting that step, which cannot be detected.
  */
 const AMBIGUOUS_MS_MAX = 250
 
 interface Activity {
-  /** When the branch began, or got its latest event. */
+  /** When the race branch began, or when its latest step ended. */
   readonly sinceMs: number
   readonly hasEvent: boolean
 }
 
 /**
- * Tracks the branches of undecided races that await something other than a step: a schema, a lock, or any promise. Such
- * a branch may be about to win, so its rivals get no event and the saga is not suspended until it settles, waits for a
- * step, or runs out of time.
+ * Tracks the branches of an undecided `steps.race` that await something other than a step: a schema, a lock, or any
+ * promise. Such a branch may be about to win. So no step of its rivals returns, and the saga is not suspended, until it
+ * finishes, waits for a step, or runs out of time.
  */
 export class BranchActivity {
   readonly #calls: ReadonlySet<PendingCall>
   readonly #nowMs: () => number
   readonly #branches = new Map<Branch, Activity>()
-  /** Branches that had lost before this run, and when each last continued. They are replayed for their compensations. */
+  /**
+   * The race branches that lost in an earlier run of the saga, and when each last continued. They are replayed so that
+   * their steps register their compensations.
+   */
   readonly #losers = new Map<Branch, number>()
 
   constructor(calls: ReadonlySet<PendingCall>, nowMs: () => number) {
@@ -41,14 +47,14 @@ export class BranchActivity {
     else if (hasLost(branch)) this.#losers.set(branch, this.#nowMs())
   }
 
-  /** A step of the branch has ended. */
+  /** Records that a step of this race branch has ended, so that the branch is running its own code again. */
   resumed(branch: Branch | undefined): void {
     if (branch === undefined) return
     if (this.#losers.has(branch)) this.#losers.set(branch, this.#nowMs())
     if (this.#branches.has(branch)) this.#branches.set(branch, { sinceMs: this.#nowMs(), hasEvent: true })
   }
 
-  /** The branch has settled, or is known to await nothing but a step. */
+  /** Stops tracking a race branch, because it has finished or is known to await nothing but a step. */
   forget(branch: Branch): void {
     this.#branches.delete(branch)
     this.#losers.delete(branch)
@@ -58,7 +64,10 @@ export class BranchActivity {
     return this.#losers.size > 0
   }
 
-  /** The time until which the run must stay open for losing branches that may still reach a step of the journal. */
+  /**
+   * Returns the time until which this run of the saga must stay open, so that the replay of losing race branches can
+   * still reach their recorded steps.
+   */
   losersUntilMs(): number {
     const waiting = this.#waiting()
     return Math.max(
@@ -67,13 +76,16 @@ export class BranchActivity {
     )
   }
 
-  /** The time until which an event at `eventMs` must wait for the active branches; 0 if there are none. */
+  /**
+   * Returns the time until which a step that ended at `eventMs` must wait to return, because other race branches are
+   * still running their own code; 0 if there are none.
+   */
   untilMs(eventMs = 0): number {
     let untilMs = 0
     let waiting: ReadonlySet<unknown> | undefined
     for (const [branch, { sinceMs, hasEvent }] of this.#branches) {
       if (!isRacing(branch)) this.#branches.delete(branch)
-      // A branch that has had no event yet does not delay events that happen after it began.
+      // A branch in which no step has ended yet does not delay the steps of other branches that ended after it began.
       else if ((hasEvent || eventMs <= sinceMs) && !(waiting ??= this.#waiting()).has(branch)) {
         const firstMs = this.#hasCallOutside(branch) ? AMBIGUOUS_MS_MAX : FIRST_MS_MAX
         untilMs = Math.max(untilMs, sinceMs + (hasEvent ? ACTIVE_MS_MAX : firstMs))
@@ -82,7 +94,7 @@ export class BranchActivity {
     return untilMs
   }
 
-  /** The branches that wait for a step, and decode no result. */
+  /** Returns the race branches that are only waiting for a step, and are not decoding a step's result. */
   #waiting(): ReadonlySet<unknown> {
     const waiting = new Set([...this.#calls].map(({ frame }) => frame.branch))
     for (const { frame, isDecoding } of this.#calls) if (isDecoding) waiting.delete(frame.branch)

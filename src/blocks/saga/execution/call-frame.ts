@@ -2,9 +2,9 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 
 export interface Race {
   readonly name: string
-  /** The key of the winning branch, once the race is decided. */
+  /** The key of the branch that won this `steps.race`, once it is decided. */
   winner: string | undefined
-  /** When an earlier run decided it. */
+  /** The time at which an earlier run of the saga decided this race, if one did. */
   readonly decidedAtMs: number | undefined
 }
 
@@ -16,7 +16,7 @@ export interface Branch {
 
 /** A call of `dure.lock` by the saga function itself, outside any step. */
 export interface BodyLock {
-  /** The first of its names. */
+  /** The name of the lock, or the first name if the call takes several. */
   readonly name: string
   readonly outer: BodyLock | undefined
   readonly branch: Branch | undefined
@@ -32,23 +32,26 @@ export interface HandlerCall {
   isOver: boolean
 }
 
-/** The position in a saga function of the code that is running. It is preserved across awaits. */
+/**
+ * Where in a saga function the current code is running, such as inside which race branch, lock or step handler. It is
+ * preserved across awaits.
+ */
 export interface CallFrame {
-  /** The run of the function. */
+  /** The run of the saga function that this code belongs to. */
   readonly owner: object
   readonly branch?: Branch | undefined
   readonly lock?: BodyLock | undefined
   readonly handler?: HandlerCall | undefined
 }
 
-/** A call of a method of `Steps` that has not settled. */
+/** A call of a `Steps` method that has neither returned nor thrown yet. */
 export interface PendingCall {
   readonly name: string
   readonly frame: CallFrame
   readonly reject: (error: unknown) => void
-  /** Whether its handler is running. */
+  /** Whether the step's handler is running. */
   isRunning: boolean
-  /** Whether it has ended, and its result is being decoded. */
+  /** Whether the step has ended, and its result is being decoded. */
   isDecoding?: boolean
 }
 
@@ -61,12 +64,17 @@ export function withOuter<Link extends { readonly outer: Link | undefined }>(
   return inner === undefined ? [] : [inner, ...withOuter(inner.outer)]
 }
 
-/** The branch that has lost its race: this one, or one around it. */
+/**
+ * Returns this branch of a `steps.race` if it has lost, or else an enclosing branch that has. Undefined if none has.
+ */
 export const lostBranch = (branch: Branch | undefined): Branch | undefined =>
   withOuter(branch).find(({ race, key }) => race.winner !== undefined && race.winner !== key)
 
 export const hasLost = (branch: Branch | undefined): boolean => lostBranch(branch) !== undefined
 
-/** Whether the order of events matters to this branch: it has not lost, and a race around it is undecided. */
+/**
+ * Whether this branch of a `steps.race` can still win: it has not lost, and its own or an enclosing race is undecided.
+ * The order in which its steps end then matters.
+ */
 export const isRacing = (branch: Branch | undefined): boolean =>
   withOuter(branch).some(({ race }) => race.winner === undefined) && !hasLost(branch)

@@ -4,17 +4,23 @@ import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
 import type { InFlight } from './in-flight.ts'
 import { nextIteration } from './race-timeline.ts'
 
-/** Separates completions within one millisecond. It is a power of two, so that sums are exact. */
+/**
+ * The increment between the ranks (completion timestamps) of steps that end within one millisecond. It is a power of
+ * two, so that sums are exact in floating point.
+ */
 const RANK_STEP = 2 ** -10
 
 interface Completion {
   readonly rank: number
   readonly order: number
-  /** Set once the result is stored and decoded. */
+  /** Lets the step return to the saga function. Set once its result is stored and decoded. */
   deliver?: () => void
 }
 
-/** The position of a step among the completions of its saga. A sleep follows the steps that ended in its millisecond. */
+/**
+ * Returns a step's rank: the number that orders it among the completed steps of its saga, normally its end time. A
+ * sleep ranks after the other steps that ended in the same millisecond.
+ */
 export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: Partial<StepRecord>): number {
   if (rank !== undefined) return rank
   if (kind === 'sleep' || end === undefined) return Math.max(endedAt ?? untilMs, beganAt) + 0.5
@@ -22,8 +28,9 @@ export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: P
 }
 
 /**
- * Settles parallel steps in the order of their ranks, one in each event-loop iteration, in the first run and on replay
- * alike. It never waits for a step that the function has not called, because new code may have removed it.
+ * Makes parallel steps return in the order in which they completed (their rank), one per event-loop iteration, both in
+ * the first run and on replay. It never waits for a step that the saga function has not called, because new code may
+ * have removed it.
  */
 export class CompletionOrder {
   readonly #runtime: BlockRuntime
@@ -31,7 +38,7 @@ export class CompletionOrder {
   readonly #onEmpty: () => void
   readonly #isCalled: (name: string) => boolean
   readonly #completions = new Map<PendingCall, Completion>()
-  /** The steps of earlier runs, the highest rank first. */
+  /** The steps recorded by earlier runs of the saga, the last to complete first. */
   readonly #earlier: { readonly name: string; readonly rank: number }[] = []
   #lastRank = 0
   #isScheduled = false
@@ -56,12 +63,15 @@ export class CompletionOrder {
     this.#earlier.sort((left, right) => right.rank - left.rank)
   }
 
-  /** Whether a step has ended that the function has not seen yet. */
+  /** Whether a step has ended whose result has not been returned to the saga function yet. */
   get isBusy(): boolean {
     return this.#completions.size > 0
   }
 
-  /** Ranks a step that ends now after all others, regardless of the clock. Returns the record to store. */
+  /**
+   * Places a step that ends now after all others in the completion order, even if the clock has gone back. Returns the
+   * record to store.
+   */
   ranked<Entry extends Partial<StepRecord>>(call: PendingCall, record: Entry): Entry {
     if (record.end === undefined) return record
     const rank = Math.max(rankOf(record), this.#lastRank + RANK_STEP)
@@ -69,23 +79,26 @@ export class CompletionOrder {
     return rank === rankOf(record) ? record : { ...record, rank }
   }
 
-  /** Announces that the call is about to settle with this record. Calls of a higher rank wait for it. */
+  /** Announces that a step is about to return or throw with this record. Steps that completed later wait for it. */
   expect(call: PendingCall, record: StepRecord): void {
     this.#add(call, { rank: rankOf(record), order: record.order })
   }
 
-  /** Removes a call from the order, because it has settled or its outcome could not be stored. */
+  /**
+   * Removes a step from the completion order, because it has returned or thrown, or its outcome could not be stored.
+   */
   withdraw(call: PendingCall): void {
     if (this.#completions.delete(call)) this.#advance()
   }
 
-  /** Resolves when the call may settle. */
+  /** Waits until it is this step's turn to return to the saga function. Returns undefined if it need not wait. */
   turn(call: PendingCall): Promise<void> | undefined {
     const completion = this.#completions.get(call)
     if (completion === undefined) return undefined
     while (this.#earlier.length > 0 && this.#isCalled(this.#earlier.at(-1)!.name)) this.#earlier.pop()
     const isNext = completion.rank < (this.#earlier.at(-1)?.rank ?? Number.POSITIVE_INFINITY)
-    // Sequential steps do not pay for an iteration of the event loop.
+    // If this is the only completed step and it is next, return at once, so that sequential steps do not cost an
+    // event-loop iteration.
     if (isNext && this.#completions.size === 1) return void this.withdraw(call)
     return new Promise((resolve) => {
       completion.deliver = resolve
@@ -96,8 +109,8 @@ export class CompletionOrder {
   #add(call: PendingCall, completion: Completion): void {
     this.#lastRank = Math.max(this.#lastRank, completion.rank)
     const { branch, handler } = call.frame
-    // Three kinds of steps are not ordered here. Those in an undecided race are ordered by `RaceTimeline`. Those in a
-    // losing branch or inside a handler may not be called again on replay.
+    // Three kinds of steps are left out of the completion order. Those in an undecided `steps.race` are ordered by
+    // `RaceTimeline`. Those in a losing race branch or inside another step's handler may not be called again on replay.
     if (handler === undefined && !isRacing(branch) && !hasLost(branch))
       this.#completions.set(call, completion)
   }

@@ -15,8 +15,8 @@ import type { ReplayFailure } from './replay-failure.ts'
 import { type ExecutionOptions, StepScheduler } from './step-scheduler.ts'
 
 /**
- * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are executed.
- * A call that is waiting when the saga is suspended never settles: the next run makes that call again.
+ * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
+ * executed. A step that is waiting when the saga is suspended never returns: the next run calls it again.
  */
 export class Execution implements Steps {
   readonly #scheduler: StepScheduler
@@ -42,7 +42,10 @@ export class Execution implements Steps {
     return this.#scheduler.replayFailure
   }
 
-  /** Resolves when the function has ended and nothing is in flight, or when it can only wait. */
+  /**
+   * Runs the saga function. Resolves when it has ended and nothing is in flight, or when all that it can do is wait for
+   * a timer or a message.
+   */
   async run(body: (steps: Steps) => unknown): Promise<Outcome> {
     if (!this.#scheduler.isReplayOnly) this.#scheduler.checkCancellation()
     void this.#scheduler.calls
@@ -60,7 +63,10 @@ export class Execution implements Steps {
     return { kind: 'returned', result: this.#continuation }
   }
 
-  /** Resolves when the function has registered the compensations of all steps in the option `replayed`. */
+  /**
+   * Resolves when the replayed saga function has registered the compensations of all steps listed in the option
+   * `replayed`.
+   */
   get replayed(): Promise<void> {
     return this.#scheduler.replayed
   }
@@ -70,17 +76,17 @@ export class Execution implements Steps {
     return error !== undefined && error === this.#scheduler.cancellation
   }
 
-  /** The time since a handler last ran or anything was written. */
+  /** The time since a step handler last ran or anything was written to the store. */
   get idleMs(): number {
     return this.#scheduler.inFlight.idleMs
   }
 
-  /** Whether the function waits for a lock, or runs code other than steps inside one. */
+  /** Whether the saga function waits for a lock, or runs code other than steps while it holds one. */
   get isInLock(): boolean {
     return this.#scheduler.calls.locks.isBusy
   }
 
-  /** Begins no further step. The run ends as soon as nothing is in flight. */
+  /** Stops this run of the saga from starting further steps. The run ends as soon as nothing is in flight. */
   stop(): void {
     this.#scheduler.inFlight.stop()
   }
@@ -128,7 +134,7 @@ export class Execution implements Steps {
     return raceStep(this.#scheduler, name, functions)
   }
 
-  // The overloads of `Steps` give the result its type.
+  // Implements `steps.jobs`. The result is typed `never` here, because the overloads in `Steps` give it its real type.
   jobs(name: string, queue: unknown, inputs: readonly unknown[], options: JobsOptions = {}): Promise<never> {
     return jobsStep(this.#scheduler, { name, queue, inputs, options }) as Promise<never>
   }

@@ -5,15 +5,15 @@ import type { BlockRuntime } from '../../core/block-context.ts'
 import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 
 /**
- * The longest wait that is allowed while a saga holds a lock. The saga is not suspended during it. It exceeds the
- * longest default backoff, so that steps inside a lock can be retried.
+ * The longest time that a step may wait while the saga holds a lock; the saga is not suspended meanwhile. It exceeds
+ * the longest default retry backoff, so that steps inside a lock can be retried.
  */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 
 /** The outcome of one run of a saga function. */
 export type Outcome =
   | Ended
-  /** Nothing can happen before this time, unless a message comes. */
+  /** The saga is suspended: it cannot continue before `untilMs`, unless a message arrives. */
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
   /** This worker has lost its claim, or could not store the progress of the saga. */
   | { readonly kind: 'lost'; readonly error: unknown }
@@ -23,13 +23,13 @@ type Ended =
   | { readonly kind: 'threw'; readonly error: unknown }
 
 interface WaitOptions {
-  /** The wait precedes a retry. The saga does not end before that retry has run. */
+  /** Whether this wait is the backoff before a step's retry. The saga does not end before that retry has run. */
   readonly isRetry?: boolean
   /** The wait ends early when a message arrives. */
   readonly isForMessage?: boolean
-  /** Returns true once the wait is obsolete, because its branch has lost a race. */
+  /** Returns true once the wait is obsolete, because its branch of a `steps.race` has lost. */
   readonly isOver?: () => boolean
-  /** Whether a running handler awaits this step. Then the wait can end even after `stop`. */
+  /** Whether the running handler of another step awaits this step. If so, the wait can end even after `stop`. */
   readonly isNested?: () => boolean
 }
 
@@ -41,13 +41,19 @@ export interface Waiting {
 }
 
 interface Dependencies {
-  /** See `BodyLocks`. */
+  /** The state of the locks that the saga function holds around its steps; see `BodyLocks`. */
   readonly locks: { readonly isBusy: boolean; readonly waitingStep: string | undefined }
-  /** The steps that wait inside undecided races. */
+  /** Returns the steps that are waiting inside a `steps.race` that has no winner yet. */
   readonly raceWaits: () => readonly Waiting[]
-  /** Whether the function is about to continue although no step is running. `settleIfHeld` is called when that ends. */
+  /**
+   * Whether the saga function is about to continue although no step is running, so that the run must stay open.
+   * `settleIfHeld` is called when that is no longer so.
+   */
   readonly isActive: () => boolean
-  /** Until when to wait for branches that run code other than steps. `hasEnded`: the function has returned or thrown. */
+  /**
+   * Returns the time until which the run stays open for race branches that run code other than steps. `hasEnded` says
+   * whether the saga function has returned or thrown.
+   */
   readonly activeUntilMs: (hasEnded: boolean) => number
 }
 
@@ -93,12 +99,12 @@ export class InFlight {
     return this.#stopping.signal
   }
 
-  /** Whether new steps are left to the next run. */
+  /** Whether this run of the saga has been stopped or aborted, so that new steps are left to the next run. */
   get isOver(): boolean {
     return this.#isStopped || this.#stopping.signal.aborted
   }
 
-  /** Begins no further step. The run ends as soon as nothing is in flight. */
+  /** Stops this run of the saga from starting further steps. The run ends as soon as nothing is in flight. */
   stop(): void {
     this.#isStopped = true
     this.settle()
@@ -107,8 +113,8 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // End the run early if nothing is pending, because the timer of `settle` costs a millisecond. That timer is needed
-    // only if there are waits, because those that are due must end first.
+    // If nothing is pending, end the run without waiting for the timer that `settle` has just set, which costs a
+    // millisecond. That timer is needed only if steps are waiting, because those that are due must end first.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
       if (
@@ -140,7 +146,8 @@ export class InFlight {
     try {
       return await work()
     } catch (error) {
-      // The function must not see this error. The run is over, and the next one resumes from the journal.
+      // End the run instead of throwing, because the saga function must not see this error. The next run resumes from
+      // the stored steps.
       this.#finish({ kind: 'lost', error })
       return never()
     } finally {
@@ -154,7 +161,8 @@ export class InFlight {
   until(name: string, untilMs: number, options: WaitOptions = {}): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
-        // After a stop, the next run continues this wait.
+        // Do not end the wait if the run has stopped, because the next run continues it, or if its race branch has
+        // lost.
         if ((this.isOver && !options.isNested?.()) || options.isOver?.()) return
         this.#waits.get(name)?.timer.cancel()
         this.#waits.delete(name)
@@ -179,7 +187,10 @@ export class InFlight {
     if (this.#isHeld) this.settle()
   }
 
-  /** Keeps the run open while a branch is active, and checks again when its time is up. */
+  /**
+   * Returns whether the run must stay open for a race branch that is running code other than steps. If so, it schedules
+   * another check for when that branch's time is up.
+   */
   #holdsForBranches(): boolean {
     const delayMs = this.#dependencies.activeUntilMs(this.#ended !== undefined) - this.#runtime.clock.wallMs()
     this.#holdTimer?.cancel()
@@ -204,7 +215,7 @@ export class InFlight {
       return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
     this.#isHeld = !isDone && this.#dependencies.isActive()
     if (this.#isHeld) return
-    // Suspending for a wait that is due would only repeat this run.
+    // End the waits that are already due now. Suspending the saga for them would only cause another replay at once.
     const due = isDone
       ? []
       : [...this.#waits.values()].filter((wait) => wait.untilMs <= nowMs && !wait.isOver?.())
