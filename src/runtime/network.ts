@@ -9,7 +9,9 @@ export type Endpoint = Branded<number, 'Endpoint'>
 export const endpoint = (value: number): Endpoint => value as Endpoint
 
 /**
- * - `accepted`: in flight; it may still be lost.
+ * The result of `Network.send` for one message.
+ *
+ * - `accepted`: the message is in flight; it may still be lost.
  * - `full`: rejected, because too much is queued for this endpoint. Retry later or drop it.
  * - `unreachable`: rejected, because there is no connection. One is being attempted.
  */
@@ -26,9 +28,10 @@ export interface Network {
   /** Sets the handler for the loss of a connection opened by `connect`, or of a client's connection to us. */
   onDisconnect(handler: (from: Endpoint) => void): void
   /**
-   * Sets the handler for a member whose host has closed or reset its last connection to us (`isConnected` is false),
-   * and for its next connection (true). A member that merely falls silent, as after a power loss or in a network
-   * partition, is not reported. On a network without this method, only timeouts detect a failed member.
+   * Sets a handler that is called when another cluster member's host has closed or reset its last connection to us
+   * (`isConnected` is false), and when that member connects again (true). A member that merely stops responding, as
+   * after a power loss or in a network partition, is not reported. On a network without this method, only timeouts
+   * detect a failed member.
    */
   onMemberConnection?(handler: (member: Endpoint, isConnected: boolean) => void): void
   /** Sends one message; the bytes must not change afterwards. */
@@ -38,9 +41,10 @@ export interface Network {
   /** Closes a connection opened by `connect`, or a client's connection to us. */
   disconnect(endpoint: Endpoint): void
   /**
-   * Replaces the addresses of the other members. Of several addresses, the first that responds as that member is used.
-   * Links to unlisted members are closed, and a member in `gone` is notified of its removal when it connects. An
-   * unlisted member can still be sent responses while it is connected to us.
+   * Replaces the addresses of the other cluster members. If a member has several addresses, the first at which it
+   * responds is used. Outgoing connections to unlisted members are closed, but such a member can still be sent
+   * responses while it is connected to us. `gone` lists permanently removed members, which are told of their removal
+   * when they connect.
    */
   setPeers(peers: ReadonlyMap<number, readonly string[]>, gone?: ReadonlySet<number>): void
   /** Whether a member is connected right now, as far as is known. */

@@ -4,10 +4,10 @@ import type { Network } from './network.ts'
 import type { Random } from './random.ts'
 
 /**
- * The only interface to the outside world. All code between the ports and the protocols does its I/O through a
- * `Runtime`, so it runs unchanged on Node and in the simulator.
+ * The interface to the outside world: clock, timers, random numbers, network and disk. Protocol and storage code does
+ * all its I/O through a `Runtime`, so it runs unchanged on Node and in the simulator.
  *
- * Each incarnation of a simulated process gets its own `Runtime`. After a crash, its timers never fire, its calls do
+ * A simulated process gets a new `Runtime` each time it starts. After a crash, its timers never fire, its calls do
  * nothing and its callbacks are never invoked.
  */
 export interface Runtime {
@@ -18,9 +18,8 @@ export interface Runtime {
   /** Calls `fire` once, no earlier than `delayMs` from now. */
   timer(delayMs: number, fire: () => void): Timer
   /**
-   * Calls `run` after everything that has already arrived is handled. Use it to batch a burst of messages into one
-   * write and one frame. With `isQuiet`, the caller expects no burst, and `run` may be called right after the current
-   * message.
+   * Calls `run` after all input that has already arrived is handled. Use it to batch a burst of messages into one write
+   * and one frame. Pass `isQuiet` if no burst is expected: `run` may then be called right after the current message.
    */
   soon(run: () => void, isQuiet?: boolean): void
   /** Stops the process, because its memory may no longer match the disk (after a failed sync). */

@@ -28,7 +28,7 @@ export class SeededRandom implements Random {
     this.#a = seed | 0
     this.#b = Math.floor(seed / 0x1_0000_0000) | 0
     this.#c = checksum(utf8(path)) | 0
-    // Similar seeds give similar first outputs, so those are discarded.
+    // Discard the generator's first outputs, because they are similar for similar seeds.
     for (let round = 0; round < 15; round++) this.uint32()
   }
 
@@ -64,7 +64,7 @@ export class SeededRandom implements Random {
     return min + this.next() * (max - min)
   }
 
-  /** True with this probability; 0 draws nothing, so that a fault that is off costs nothing. */
+  /** Returns true with this probability. For 0 it consumes no random number, so a disabled fault costs nothing. */
   chance(probability: number): boolean {
     return probability > 0 && this.next() < probability
   }

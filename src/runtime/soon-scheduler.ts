@@ -1,4 +1,7 @@
-/** A tick costs less than an immediate, but a chain of ticks alone would never let sockets and timers run. */
+/**
+ * Of this many `soon` calls with `isQuiet`, one uses `setImmediate` and the rest use `nextTick`. `nextTick` is cheaper,
+ * but an unbroken chain of ticks would never let sockets and timers run.
+ */
 const TICKS_PER_IMMEDIATE = 16
 
 /** The two ways in which an event loop defers a callback. */

@@ -38,7 +38,10 @@ export interface ServerOptions {
   readonly log: Log
   /** Records the latency of each read and write. */
   readonly recordLatency?: (tookMs: number, isError: boolean) => void
-  /** By default derived from the process's file descriptor limit, and at most 4,096. */
+  /**
+   * Limits on incoming connections. By default they are derived from the file descriptor limit, with at most 4,096
+   * clients.
+   */
   readonly connections?: ConnectionLimits
   /** Enables HTTPS. Clients then need a certificate from the same authority, or a token. */
   readonly tls?: TlsSource
@@ -86,7 +89,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     options.serveUser,
   )
   const server = createAdaptorServer({
-    // Used for HTTP/1.0 requests without `Host`, such as those of health checks.
+    // The host name to assume for HTTP/1.0 requests without a `Host` header, such as those of health checks.
     hostname: 'localhost',
     fetch: (request, env) =>
       late.respond(request, (env as HttpBindings).incoming.socket, () =>
@@ -107,7 +110,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     log,
   )
   if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
-  // Disconnects a client that does not read its response. A long poll is silent for up to a minute.
+  // Disconnect an inactive client, such as one that does not read its response. The timeout exceeds a minute, because a
+  // long poll may be silent for that long.
   server.setTimeout(70_000)
   server.on('clientError', respondToMalformed)
   await listen(server, httpHost, httpPort)
@@ -141,9 +145,12 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
  * reaches the port can open one.
  */
 const CLIENTS_MAX = 4_096
-/** How long a stopping node waits for its workers to return the jobs and events that no long poll has received. */
+/**
+ * How long a stopping node waits for its long-poll workers to release the jobs and events that they claimed but did not
+ * deliver to a client.
+ */
 const CLIENTS_CLOSE_MS_MAX = 500
-/** The fraction of the connections that is reserved for the OTLP port. */
+/** The fraction of the connection limit that is reserved for the OTLP port, which receives spans. */
 const SHARE_OF_SPANS = 1 / 4
 
 function httpConnections(): ConnectionLimits {

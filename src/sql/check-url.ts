@@ -1,8 +1,8 @@
 import { refuseArgument } from '../ports/key-value/limits.ts'
 
 /**
- * Matches an `@` after the authority: in the fragment, in a parameter name, or in the path before a port or another
- * path.
+ * Matches an `@` after a URL's authority part, which suggests a password with an unescaped character. The `@` may be in
+ * the fragment, in a parameter name, or in the path before a port or another path.
  */
 const LATE_AT = /^[^#]*#.*@|^[^?]*\?[^=@]*@|^[^?@]*@[^?/:]*[/:]/s
 

@@ -72,7 +72,7 @@ export class DatabaseFactory {
         : new ReplicatedMariadb(options, dependencies)
     }
     const dependencies = this.#dependenciesFor('pg', 'databases')
-    // `ReplicatedDatabase` rejects options that are not an object.
+    // Options that are not an object go to `ReplicatedDatabase`, which rejects them with an error.
     return options !== null && typeof options === 'object' && 'shards' in options
       ? new ShardedDatabase(options, dependencies)
       : new ReplicatedDatabase(options, dependencies)

@@ -25,13 +25,14 @@ export function injectTraceHeaders(span: OptionalSpan, headers: Headers): void {
   const parent = span && traceParentOf(span.spanContext())
   if (span === undefined || parent === undefined) return
   propagation.inject(trace.setSpan(context.active(), span), headers, setter)
-  // An application may have registered no propagator.
+  // Also set `traceparent` directly, because the application may have registered no OpenTelemetry propagator.
   headers.set(TRACE_PARENT, parent)
 }
 
 /**
- * Sends a request that already has its span and headers. A `fetch` instrumentation would append a second `traceparent`,
- * and receivers ignore a duplicated one (open-telemetry/opentelemetry-js-contrib#3711).
+ * Sends a request with OpenTelemetry's automatic instrumentation suppressed, because it already has its span and
+ * headers. A `fetch` instrumentation would append a second `traceparent`, and receivers ignore a duplicated one
+ * (open-telemetry/opentelemetry-js-contrib#3711).
  */
 export function suppressInstrumentation<Result>(span: OptionalSpan, send: () => Result): Result {
   return span === undefined ? send() : context.with(context.active().setValue(SUPPRESSED, true), send)
@@ -53,7 +54,7 @@ export function inServerSpan<Result>(
   return above === undefined ? inSpan(traced, form, run) : record(above, form, run)
 }
 
-/** `route`: the method and the path without ids. */
+/** Describes the span of an HTTP request. `route` is the method and the path without ids. */
 export const requestSpan = (
   kind: 'CLIENT' | 'SERVER',
   method: string,
@@ -61,7 +62,10 @@ export const requestSpan = (
   attributes: Attributes = {},
 ): SpanDescriptor => ({ name: route, kind, attributes: { 'http.request.method': method, ...attributes } })
 
-/** `failsFrom` is the lowest status that counts as an error. For a server span, a client error does not. */
+/**
+ * Records the HTTP status on a span. `failsFrom` is the lowest status that counts as an error: 400 for a client span,
+ * and 500 for a server span.
+ */
 export function recordStatus(span: OptionalSpan, status: number, failsFrom: 400 | 500): void {
   span?.setAttribute('http.response.status_code', status)
   if (span !== undefined && status >= failsFrom) fail(span, String(status))

@@ -11,7 +11,7 @@ import {
 import { described } from '../foundation/described.ts'
 import { contextOfParent } from './trace-parent.ts'
 
-/** Whether spans are also created outside a trace. Inside a trace they always are. */
+/** `isTraced` makes operations start a new trace when none is active. Inside a trace, they always create spans. */
 export interface Traced {
   readonly isTraced?: boolean | undefined
 }
@@ -21,11 +21,11 @@ export interface HandlerObserver {
   readonly observeHandler?: <Result>(handler: SpanDescriptor, run: () => Promise<Result>) => Promise<Result>
 }
 
-/** Undefined where there is no trace. */
+/** A span, or undefined if the operation is not being traced. */
 export type OptionalSpan = Span | undefined
 
 export interface SpanDescriptor {
-  /** Must not contain IDs, because spans are aggregated by name. */
+  /** The span's name. It must not contain IDs, because spans are aggregated by name. */
   readonly name: string
   readonly kind?: keyof typeof SpanKind
   readonly attributes?: Attributes
@@ -42,8 +42,8 @@ export function inSpan<Result>(
 }
 
 /**
- * Runs work that comes from the store or from another process. Its span belongs to the trace that created the work,
- * never to the one that started the worker.
+ * Runs work that comes from the store or from another process, such as a job, in a span. The span belongs to the trace
+ * that created the work, never to the one that started the worker.
  */
 export function inSpanOf<Result>(
   { isTraced, runtime }: Traced & { readonly runtime?: HandlerObserver },

@@ -2,7 +2,7 @@ import type { SpanDescriptor } from './in-span.ts'
 
 interface Message {
   readonly id: string
-  /** Starts at 1. */
+  /** The number of the delivery attempt, starting at 1. */
   readonly attempt: number
   readonly group?: string
 }

@@ -16,7 +16,7 @@ export function currentTraceParent(): string | undefined {
   return span === undefined ? undefined : traceParentOf(span)
 }
 
-/** Undefined for the invalid span of a no-op tracer. */
+/** Formats a span as a W3C `traceparent`. Undefined for the invalid span that a no-op tracer creates. */
 export function traceParentOf(span: SpanContext): string | undefined {
   if (!isSpanContextValid(span)) return undefined
   return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`
@@ -26,10 +26,13 @@ export function traceParentOf(span: SpanContext): string | undefined {
 export const traceIdOf = (traceParent: string | undefined): string | undefined =>
   TRACE_PARENT_PATTERN.exec(String(traceParent))?.[1]
 
-/** A context in which new spans belong to that trace. Undefined if the string is not a `traceparent`. */
+/**
+ * Returns a context in which new spans belong to the trace that `traceParent` names. Undefined if the string is not a
+ * W3C `traceparent`.
+ */
 export function contextOfParent(traceParent: string | undefined): Context | undefined {
   if (traceParent === undefined) return undefined
-  // A stored value may be of any type.
+  // Convert to a string first, because a value that was read from the store may be of any type.
   const [, traceId, spanId, flags] = TRACE_PARENT_PATTERN.exec(String(traceParent)) ?? []
   if (traceId === undefined || spanId === undefined) return undefined
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags!, 16), isRemote: true }

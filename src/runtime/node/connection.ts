@@ -2,10 +2,10 @@ import type { Socket } from 'node:net'
 import { DureError } from '../../foundation/errors.ts'
 import type { FrameDecoder, Framing } from './framing.ts'
 
-/** Smaller payloads are copied into a shared chunk; larger ones are written without a copy. */
+/** Payloads up to this size are copied into a shared write buffer; larger ones are written without a copy. */
 const COPY_BYTES_MAX = 4096
 const CHUNK_BYTES = 16_384
-/** Callbacks on a resolved promise cost a fraction of `process.nextTick`. */
+/** Used to defer a flush with `then`, which costs much less than `process.nextTick`. */
 const settled = Promise.resolve()
 
 export interface ConnectionEvents {
@@ -15,8 +15,8 @@ export interface ConnectionEvents {
 }
 
 /**
- * Frames over one socket. Everything sent before control returns to Node goes out in one write: small frames share a
- * chunk, and large payloads are not copied.
+ * Sends and receives framed messages over one socket. Everything sent before control returns to Node goes out in one
+ * write: small frames are copied into a shared buffer, and large payloads are written without a copy.
  */
 export class Connection {
   readonly socket: Socket
@@ -56,7 +56,7 @@ export class Connection {
     socket.on('end', () => socket.destroy())
   }
 
-  /** Bytes accepted that the operating system has not taken yet. */
+  /** The number of bytes that `send` has accepted but that have not been written to the operating system yet. */
   get queuedBytes(): number {
     return this.#pieceBytes + this.socket.writableLength
   }
@@ -75,7 +75,10 @@ export class Connection {
     this.#decoder.acceptMessages()
   }
 
-  /** Returns false if the queue is full. An empty queue accepts any payload within the frame limit. */
+  /**
+   * Queues a payload for sending. Returns false if the send queue is full. An empty queue accepts any payload up to the
+   * maximum frame size.
+   */
   send(payload: Uint8Array): boolean {
     if (this.#closed) return true
     const queued = this.queuedBytes
@@ -95,7 +98,7 @@ export class Connection {
     if (error !== undefined) this.destroy(error)
   }
 
-  /** Sends what was accepted, then closes. */
+  /** Sends the payloads that are still queued, then closes the connection. */
   end(): void {
     if (this.#closed) return
     this.#writeOut()
@@ -103,7 +106,7 @@ export class Connection {
     this.#closing()
   }
 
-  /** Closes at once. */
+  /** Closes the connection immediately, without sending the queued payloads. */
   destroy(error?: Error): void {
     this.#error ??= error
     this.socket.destroy()
@@ -152,7 +155,7 @@ export class Connection {
   }
 
   #closing(): void {
-    // A peer that never closes its side must not keep the socket.
+    // Destroy the socket after a second, so that it does not stay open if the peer never closes its side.
     const socket = this.socket
     setTimeout(() => socket.destroy(), 1_000).unref()
   }

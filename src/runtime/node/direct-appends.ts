@@ -10,11 +10,11 @@ const BUFFER_BYTES = 1 << 20
  */
 const PagedBuffer = ArrayBuffer as new (bytes: number, options: { maxByteLength: number }) => ArrayBuffer
 
-/** Synced appends that bypass the page cache, which costs less CPU time. */
+/** Appends to a file with synced `O_DIRECT` writes, which bypass the page cache and so use less CPU time. */
 export class DirectAppends extends BlockAppender {
   readonly #descriptor: number
 
-  /** Yields undefined if the file system does not support direct writes. */
+  /** Opens the file for direct writes. Calls `done` with undefined if the file system does not support them. */
   static open(fullPath: string, done: (appends: DirectAppends | undefined) => void): void {
     open(fullPath, constants.O_WRONLY | constants.O_DSYNC | constants.O_DIRECT, (error, descriptor) =>
       done(error ? undefined : new DirectAppends(descriptor, fullPath)),
@@ -27,7 +27,7 @@ export class DirectAppends extends BlockAppender {
   }
 
   close(done: () => void): void {
-    // Every write on this descriptor was synced, so an error here loses nothing.
+    // An error from `close` is ignored: every write on this descriptor was already synced, so no data is lost.
     close(this.#descriptor, () => done())
   }
 }

@@ -2,10 +2,13 @@ const { nextTick } = process
 const { setImmediate: breathe } = globalThis
 const settled = Promise.resolve()
 
-/** The longest time for which the event loop is blocked. */
+/** How long the steps may block the event loop before it is allowed to run again. */
 const SLICE_MS = 50
 
-/** Called when simulated code starts and stops running, because other code of the process runs in between. */
+/**
+ * `enter` is called before a batch of simulation steps and `leave` after it. Between two batches, other code of the
+ * process runs, such as timers and I/O callbacks.
+ */
 export interface StepHooks {
   enter(): void
   leave(): void
@@ -14,9 +17,9 @@ export interface StepHooks {
 /**
  * Calls `step` until it returns false, each time after the microtask queue has drained.
  *
- * Node runs a `nextTick` callback once the promise queue is empty. So a tick requested from inside a promise callback
- * runs exactly when nothing is left to settle. That is the cheapest such moment, and needs no event-loop iteration. The
- * event loop gets to run every 50 ms.
+ * Node runs a `nextTick` callback once the microtask queue is empty. So a tick requested from inside a promise callback
+ * runs exactly when no promise callback is pending. This is the cheapest way to wait for that moment, because it needs
+ * no event-loop iteration. The event loop gets to run every 50 ms.
  */
 export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -27,7 +30,7 @@ export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Prom
     const begin = (): void => {
       sliceEndMs = now() + SLICE_MS
       guard.enter()
-      // Start from a promise callback, as every later step does.
+      // Request the first step from a promise callback, like all later steps, so that microtasks drain before it.
       settled.then(soon)
     }
     const rest = (): void => {
@@ -52,7 +55,7 @@ export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Prom
         settled.then(soon)
       }
     }
-    // Deferred, so that the caller's own code continues first, outside the guard.
+    // Start in a later event-loop iteration, so that the caller's own code continues before `guard.enter` is called.
     breathe(begin)
   })
 }

@@ -12,7 +12,7 @@ export interface PeerDisturbance {
   readonly delayMs?: number
 }
 
-/** The maximum delay of a duplicate. */
+/** The maximum delay before the second copy of a duplicated message is sent. */
 const DUPLICATE_DELAY_MS_MAX = 50
 /** The delay of a reordered message if `delayMs` is not set. */
 const REORDER_DELAY_MS = 20
@@ -109,7 +109,10 @@ export class FaultInjector {
     return this.#blocked.has(endpoint) || this.#inboundBlocked.has(endpoint)
   }
 
-  /** The delay of each copy of a message: none if it is lost, two if it is duplicated. */
+  /**
+   * Randomly decides the fate of a message, and returns one delay for each copy to send. The list is empty if the
+   * message is lost, and has two delays if it is duplicated.
+   */
   drawDelays(to: Endpoint, random: Random): readonly number[] {
     const chance = (probability = 0): boolean => probability > 0 && random.next() < probability
     if (chance(this.#lossProbability)) return []

@@ -1,6 +1,6 @@
 import { createHash, createHmac } from 'node:crypto'
 
-/** A one-way hash of a secret. Only this is stored of a token. */
+/** Returns the SHA-256 hash of a secret. Access tokens are stored only as this hash. */
 export const fingerprintOf = (secret: string): string => createHash('sha256').update(secret).digest('hex')
 
 /** A deterministic hash of a string, from 0 to 2^32 - 1, which cannot be predicted without the secret. */

@@ -26,8 +26,8 @@ const alternatives = {
 } as const
 
 /**
- * Blocks nondeterministic APIs while simulated code runs: each such call throws, and names its replacement. Between
- * slices, when other code of the process runs, the APIs are restored.
+ * Blocks nondeterministic APIs while simulated code runs: each such call throws an error that names its replacement.
+ * The APIs are restored whenever the simulation yields to other code of the process.
  *
  * Calls from Node's own code are allowed: a write to stdout uses `nextTick` and is harmless.
  */
@@ -36,7 +36,7 @@ export class ForbiddenCalls implements StepHooks {
   #isClosed = false
   #violation: DureError | undefined
 
-  /** The first call that was refused, even if the simulated code caught the error. */
+  /** The error for the first forbidden call. It is recorded even if the simulated code caught the error. */
   get violation(): DureError | undefined {
     return this.#violation
   }
@@ -48,7 +48,7 @@ export class ForbiddenCalls implements StepHooks {
     for (const { owner, key, value } of this.#patches) {
       Object.defineProperty(owner, key, { value, configurable: true, enumerable: true, writable: true })
     }
-    // Named imports of Node's modules are separate bindings.
+    // Named ESM imports of Node's built-in modules are separate bindings, so update them to the patched functions.
     syncBuiltinESMExports()
   }
 
@@ -66,8 +66,8 @@ export class ForbiddenCalls implements StepHooks {
     const patches: Patch[] = []
     const put = (owner: object, key: string, value: unknown): void => {
       const original = Object.getOwnPropertyDescriptor(owner, key)
-      // A non-configurable property only delegates to one that is patched elsewhere (`getRandomValues` of
-      // `node:crypto`).
+      // Skip a non-configurable property, which cannot be patched. That is safe: `getRandomValues` of `node:crypto`
+      // only delegates to a function that is patched elsewhere.
       if (original?.configurable !== false) patches.push({ owner, key, value, original })
     }
     const close = (owner: object, prefix: string, key: string, replacement: string): void => {
@@ -150,12 +150,12 @@ export class ForbiddenCalls implements StepHooks {
   }
 }
 
-/** Whether the function that called our caller is Node's own. */
+/** Whether the blocked API was called by Node's internal code, judging by the stack trace. */
 function isCalledByNode(): boolean {
   const limit = Error.stackTraceLimit
   Error.stackTraceLimit = 4
   const { stack } = new Error()
   Error.stackTraceLimit = limit
-  // Line 0 is the message, 1 this function, 2 the blocked function, 3 its caller.
+  // In the stack trace, line 0 is the message, 1 this function, 2 the blocked function, and 3 its caller.
   return /\(?node:/.test(stack?.split('\n')[3] ?? '')
 }

@@ -5,20 +5,21 @@ import type { DureError } from '../../foundation/errors.ts'
  * the network.
  */
 export interface Framing {
-  /** Bytes before each payload. */
+  /** The size of the frame header that precedes each payload. */
   readonly headerBytes: number
   /** The maximum payload size. A larger payload is never sent, and receiving one closes the connection. */
   readonly payloadBytesMax: number
-  /** The protocol versions this side speaks. */
+  /** The range of wire protocol versions that this process supports. */
   readonly versionMin: number
   readonly versionMax: number
   writeHeader(target: Uint8Array, offset: number, payload: Uint8Array): void
   /**
-   * Creates a decoder for one connection. Until `acceptMessages` is called, it accepts only greetings, which are small.
+   * Creates a frame decoder for one connection. Until its `acceptMessages` is called, it accepts only small payloads,
+   * enough for the handshake message (`Greeting`).
    */
   decoder(): FrameDecoder
   encodeGreeting(greeting: Greeting): Uint8Array
-  /** An error for anything that is not a greeting. */
+  /** Decodes the handshake message of a connection. Returns an error if the payload is not one. */
   decodeGreeting(payload: Uint8Array): Greeting | DureError
 }
 
@@ -28,11 +29,14 @@ export interface FrameDecoder {
    * false. An error means that the stream is malformed, and the connection must be closed.
    */
   push(chunk: Uint8Array, onPayload: (payload: Uint8Array) => boolean): DureError | undefined
-  /** Raises the payload limit to the maximum. */
+  /** Raises the payload size limit from that of a handshake message to `payloadBytesMax`. */
   acceptMessages(): void
 }
 
-/** The first frame in each direction: the sender's identity, or its reason for refusing the connection. */
+/**
+ * The handshake message, which is the first frame in each direction of a connection. It holds the sender's identity, or
+ * its reason for refusing the connection.
+ */
 export type Greeting = Hello | Refusal
 
 export interface Hello {
@@ -45,7 +49,7 @@ export interface Hello {
   readonly nodeId: number
   /** The node that the sender wants to reach, or 0 for any. */
   readonly expectedNodeId: number
-  /** The token of the user that a client acts for. */
+  /** The access token with which a client authenticates as a user. */
   readonly token?: string
 }
 

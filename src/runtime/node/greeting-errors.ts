@@ -12,7 +12,10 @@ export const refusalCodes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
   forbidden: 'forbidden',
 }
 
-/** Returns an error if the node at `address` is not the one that our greeting `sent` asked for. */
+/**
+ * Checks a node's handshake response. Returns an error if the node at `address` is not the one that our own handshake
+ * message, `sent`, asked for.
+ */
 export function checkHelloResponse(address: string, sent: Hello, response: Hello): DureError | undefined {
   const { versionMin, versionMax, clusterId, expectedNodeId } = sent
   if (response.versionMax < versionMin || response.versionMin > versionMax) {

@@ -4,7 +4,7 @@ import { userOfToken } from '../../foundation/caller.ts'
 import { fingerprintOf } from './fingerprint.ts'
 import { nodeOfName, peerNameOf } from './tls.ts'
 
-/** A certificate with this name, like a node's certificate, has full access. */
+/** The certificate name that identifies an administrator. Like a node's certificate, it grants full access. */
 const ADMINISTRATOR = 'client'
 
 /**
@@ -21,7 +21,8 @@ export function identifyCaller(
       return { refusal: 'the token was not created by dure user add: check that it was copied in full' }
     return { name, fingerprint: fingerprintOf(token) }
   }
-  // Without TLS, only local programs can connect, unless the operator has explicitly allowed others.
+  // Without TLS, the caller gets full access, because only local programs can connect unless the operator has
+  // explicitly allowed others.
   if (!isTls(socket)) return 'everybody'
   const name = peerNameOf(socket)
   if (name === undefined) {

@@ -9,16 +9,17 @@ import type { Framing, Greeting, Hello } from './framing.ts'
 import { nodeOf, peerNodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
 
 const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
-/** The timeout for dialing and greeting together. */
+/** The timeout for opening a connection and completing its handshake. */
 const GREETING_TIMEOUT_MS = 3_000
 /**
- * A younger connection is not renewed: it was made for the same reason as the incoming dial, and two members would
- * otherwise renew in turns forever.
+ * When a member dials us, our own connection to it is closed and reopened if it is older than this. A younger one is
+ * kept, because it was opened for the same reason as the incoming one, and two members would otherwise make each other
+ * reconnect forever.
  */
 const RENEW_AFTER_MS = 3_000
 
 export interface LinkOptions {
-  /** Tried in order, until one responds as the expected node. */
+  /** The node's addresses. They are tried in order, until the expected node responds at one. */
   readonly addresses: readonly string[]
   readonly framing: Framing
   readonly queueBytesMax: number
@@ -26,11 +27,11 @@ export interface LinkOptions {
   readonly persistent: boolean
   /** Undefined for an unencrypted connection. */
   readonly tls: TlsSource | undefined
-  /** Creates our greeting. Called for each attempt, because its content may have changed. */
+  /** Creates our handshake message. Called for each connection attempt, because its content may have changed. */
   hello(): Hello
   /** Returns an error if the responding node is not the expected one. */
   check(response: Hello): DureError | undefined
-  /** Called when the peer has accepted the greeting on a new connection. */
+  /** Called when the peer has accepted our handshake on a new connection. */
   onOpen(): void
   onPayload(payload: Uint8Array): void
   /** Called when a client's link breaks or cannot be established. */
@@ -40,7 +41,10 @@ export interface LinkOptions {
   onProblem(problem: DureError): void
 }
 
-/** Node addresses can change, so a certificate identifies the node instead of its host name. */
+/**
+ * Checks the identity of a TLS server. A node's certificate is accepted without comparing the host name, because node
+ * addresses can change.
+ */
 function isNode(address: string, certificate: PeerCertificate): Error | undefined {
   if (nodeOf(certificate) !== undefined) return undefined
   return new DureError(
@@ -52,8 +56,8 @@ function isNode(address: string, certificate: PeerCertificate): Error | undefine
 const readBuffer = Buffer.allocUnsafeSlow(64 << 10)
 
 /**
- * Reads without a stream, whose overhead exceeds the cost of a small message. All sockets share one buffer, so each
- * chunk is copied out at once.
+ * Creates the `onread` option of a socket. It bypasses Node's stream layer, whose overhead exceeds the cost of a small
+ * message. All sockets share one read buffer, so each chunk is copied out immediately.
  */
 const readingInto = (receive: (chunk: Buffer) => void): OnReadOpts => ({
   buffer: readBuffer,
@@ -67,15 +71,15 @@ const readingInto = (receive: (chunk: Buffer) => void): OnReadOpts => ({
 
 type State = 'idle' | 'dialing' | 'greeting' | 'open' | 'closed'
 
-/** A connection that we dial: state, backoff and greeting. */
+/** An outgoing connection to one node. It dials, performs the handshake, and redials with backoff. */
 export class Link {
   readonly #options: LinkOptions
   readonly #addresses: readonly Address[]
-  /** The index of the current or most recent address. */
+  /** The index in `addresses` of the address that is in use, or was tried last. */
   #current = 0
   #state: State = 'idle'
   #connection: Connection | undefined
-  /** Redials since the last success. Infinity selects the longest delay. */
+  /** The number of reconnect attempts since the last success. `Infinity` selects the longest backoff delay. */
   #redials = 0
   #openedMs = 0
   #retry: NodeJS.Timeout | undefined
@@ -120,9 +124,9 @@ export class Link {
   }
 
   /**
-   * Called when the member has dialed us, so it is up and the backoff can be skipped. An older connection is renewed,
-   * because it may lead to the member's previous machine: TCP keeps retransmitting to a vanished host for a quarter of
-   * an hour.
+   * Reconnects without waiting for the backoff. Called when the member has dialed us, which shows that it is up. An
+   * open connection older than `RENEW_AFTER_MS` is replaced too, because it may lead to the member's previous machine:
+   * TCP keeps retransmitting to a vanished host for a quarter of an hour.
    */
   wake(): void {
     this.#redials = 0
@@ -173,7 +177,8 @@ export class Link {
       this.#options.queueBytesMax,
       {
         onPayload: (_, payload) => {
-          // A replaced connection may still deliver what the peer had sent on it.
+          // Deliver the payload even if this connection has been replaced by a newer one: the peer may have sent
+          // messages on it before that.
           if (isGreeted && this.#state !== 'closed') return this.#options.onPayload(payload)
           this.#onGreeting(connection, payload)
           isGreeted = this.isOpen
@@ -203,7 +208,7 @@ export class Link {
     const response = this.#options.framing.decodeGreeting(payload)
     const problem = response instanceof DureError ? response : this.#checkGreeting(response, connection)
     if (problem !== undefined) {
-      // This needs an operator's action, so redial at the slowest rate.
+      // A failed handshake needs an operator's action, so redial with the longest backoff delay.
       this.#redials = Number.POSITIVE_INFINITY
       connection.destroy(problem)
       return
@@ -261,7 +266,10 @@ export class Link {
     if (wasOpen && connection.wasClosedByPeer) this.#options.onClosedByPeer()
   }
 
-  /** A node with certificates hangs up on a client that greets it without TLS. */
+  /**
+   * Returns an error that suggests TLS if the node closed a client's unencrypted connection during the handshake, which
+   * is what a node that requires TLS does.
+   */
   #onHangUp({ socket }: Connection): DureError | undefined {
     const { tls, persistent } = this.#options
     if (this.#state !== 'greeting' || tls !== undefined || persistent || !socket.readableEnded)
@@ -284,7 +292,7 @@ export class Link {
     if (!this.#options.persistent) this.#options.onLost()
   }
 
-  /** Ends the backoff. A member is redialed now; a client redials on its next send. */
+  /** Called when the backoff delay has passed. A link to a member is redialed now; a client's link on its next send. */
   #scheduleRedial(): void {
     this.#retry = undefined
     if (this.#options.persistent) this.#dial()

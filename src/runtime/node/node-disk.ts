@@ -5,7 +5,7 @@ import { DirectoryLock } from './directory-lock.ts'
 import { diskError } from './disk-error.ts'
 import { NodeFile } from './node-file.ts'
 
-/** The files of one data directory, through the callbacks of `node:fs`. */
+/** Implements `Disk` for the files of one data directory, using the callback API of `node:fs`. */
 export class NodeDisk implements Disk {
   readonly #root: string
   readonly #lock = new DirectoryLock()
@@ -66,7 +66,7 @@ export class NodeDisk implements Disk {
 
 function syncDirectory(full: string, done: DiskCallback): void {
   open(full, 'r', (error, descriptor) => {
-    // Windows cannot open a directory; its file system journals names automatically.
+    // Windows cannot open a directory to sync it. That is not an error: its file system journals directory entries.
     if (error?.code === 'EPERM' || error?.code === 'EISDIR') return done(undefined)
     if (error) return done(diskError('sync', full, error))
     fsync(descriptor, (syncError) => {

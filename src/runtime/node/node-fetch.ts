@@ -1,6 +1,6 @@
 /**
- * `fetch` with a timeout; by default it waits five minutes for a response. After `timeoutMs`, the request or its body
- * fails with `TimeoutError`.
+ * `fetch` with a timeout; plain `fetch` waits five minutes for a response. After `timeoutMs`, the request or the
+ * reading of its body fails with `TimeoutError`.
  */
 export function nodeFetch(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
   const timeout = AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs)))

@@ -12,10 +12,10 @@ const SYNCED_WRITES = platform === 'linux'
 const settled = Promise.resolve()
 
 /**
- * One open file, with one descriptor for plain calls and a second that syncs each write.
+ * One open file, with one descriptor for ordinary calls and a second, opened with `O_DSYNC`, that syncs each write.
  *
- * Such a write syncs only its own bytes. So while plain writes are unsynced, `writeSynced` takes two trips: write, then
- * `fdatasync`.
+ * An `O_DSYNC` write syncs only its own bytes. So while ordinary writes are unsynced, `writeSynced` makes two system
+ * calls instead: a write, then `fdatasync`.
  */
 export class NodeFile implements DiskFile {
   readonly path: string
@@ -24,7 +24,7 @@ export class NodeFile implements DiskFile {
   readonly #syncedDescriptor: number | undefined
   #direct: DirectAppends | undefined
   #sizeBytes: number
-  /** The number of completed plain changes, and how many of them a sync has covered. */
+  /** The number of completed changes that were made without `O_DSYNC`, and how many of them have been synced since. */
   #changes = 0
   #syncedChanges = 0
 
@@ -87,8 +87,8 @@ export class NodeFile implements DiskFile {
 
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     if (this.#syncedDescriptor !== undefined && this.#changes === this.#syncedChanges) {
-      // Deferred until this tick's messages are sent (`Connection`), because remote disks take longer to reach than
-      // ours.
+      // Defer the write until `Connection` has flushed this tick's outgoing messages. Those go first, because
+      // replicating to another node's disk takes longer than writing to the local one.
       void settled.then(() => this.#writeInOneTrip(offsetBytes, bytes, done))
       return
     }

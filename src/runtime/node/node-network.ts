@@ -23,7 +23,10 @@ const FULL_WARNING_INTERVAL_MS = 60_000
 
 export interface NodeNetworkOptions {
   readonly framing: Framing
-  /** At most 64 bytes. '' for a client that accepts any cluster; it adopts the ID of the first one that responds. */
+  /**
+   * The cluster's ID, at most 64 bytes. A client may pass '' to accept any cluster; it then adopts the ID of the first
+   * node that responds.
+   */
   readonly clusterId: string
   /** This node's id; 0 (the default) for a client. */
   readonly nodeId?: number
@@ -36,13 +39,13 @@ export interface NodeNetworkOptions {
    * token.
    */
   readonly tls?: TlsSource | undefined
-  /** The token of the user that a client acts for. */
+  /** The access token with which a client authenticates as a user. */
   readonly token?: string | undefined
   /** Maximum bytes queued for one endpoint (default 32 MiB). */
   readonly queueBytesMax?: number
   /** Limits on incoming connections. By default they are derived from the process's open file limit. */
   readonly connections?: ConnectionLimits
-  /** Called with problems for the operator, such as refused greetings and malformed streams. */
+  /** Called with problems that an operator should see, such as refused handshakes and malformed streams. */
   readonly onProblem?: (problem: DureError) => void
 }
 
@@ -66,7 +69,7 @@ export class NodeNetwork implements Network {
   /** The identities of clients that do not have full access. */
   readonly #callers = new Map<Endpoint, Caller>()
   readonly #accepted = new Set<Connection>()
-  /** The newest incoming connection of each member, for responding to one that we cannot dial. */
+  /** The newest incoming connection from each member. It is used to send to a member that we cannot dial. */
   readonly #dialedByMembers = new Map<Endpoint, Connection>()
   /** The IDs of permanently removed members. */
   #removedMembers: ReadonlySet<number> = new Set()
@@ -75,11 +78,11 @@ export class NodeNetwork implements Network {
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
   /**
-   * For each member with a lower ID, the connection that it dialed, if its last message arrived there. With traffic in
-   * both directions, TCP needs no separate ACK packets.
+   * The incoming connection on which to reply to each member with a lower ID than ours. It is set if that member's last
+   * message arrived on it. Replying on the same connection lets TCP piggyback its ACKs on the data.
    */
   readonly #replyConnections = new Map<Endpoint, Connection>()
-  /** The members that were reported as disconnected. */
+  /** The members whose disconnection has been reported to the `onMemberConnection` handler. */
   readonly #lostMembers = new Set<Endpoint>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
@@ -126,7 +129,8 @@ export class NodeNetwork implements Network {
       server.once('error', refuse)
       server.listen({ host, port }, () => {
         server.off('error', refuse)
-        // Accepting can fail later for lack of file descriptors. Existing connections are still served.
+        // After the server has started, accepting a connection can fail for lack of file descriptors. Only report that,
+        // because existing connections are still served.
         server.on('error', (cause) =>
           this.#problem(
             new DureError('unavailable', `cannot accept a connection: ${cause.message}`, { cause }),
@@ -167,7 +171,7 @@ export class NodeNetwork implements Network {
     }
     if (gone === undefined) return
     this.#removedMembers = gone
-    // A removed member redials, and the refusal then explains its removal.
+    // Close the connections of removed members. Each then redials, and our handshake refusal tells it of its removal.
     for (const [id, connection] of this.#dialedByMembers) if (gone.has(id)) connection.end()
   }
 
@@ -186,11 +190,11 @@ export class NodeNetwork implements Network {
     this.#onMemberConnection = handler
   }
 
-  /** Waits for both connections to close, so that no message of the member arrives after the report. */
+  /** Reports a member as disconnected once both its connections are closed, so no message follows the report. */
   #closedBy(member: Endpoint): void {
     if (this.#closed || member > NODE_ID_MAX || this.#lostMembers.has(member)) return
     if (this.#links.get(member)?.isOpen === true || this.#dialedByMembers.has(member)) return
-    // An injected network partition hides the close, as a real one would.
+    // During an injected network partition, do not report the disconnect, because a real partition would hide it.
     if (this.faults.isActive && this.faults.dropsFrom(member)) return
     this.#lostMembers.add(member)
     this.#onMemberConnection(member, false)
@@ -219,7 +223,7 @@ export class NodeNetwork implements Network {
     return link?.send(message) ?? 'unreachable'
   }
 
-  /** An incoming connection: a client's, or that of a member which we may be unable to dial. */
+  /** Returns the incoming connection from an endpoint, which is a client or a member that has dialed us. */
   #acceptedFrom(id: Endpoint): Connection | undefined {
     return this.#clients.get(id) ?? this.#dialedByMembers.get(id)
   }
@@ -263,7 +267,7 @@ export class NodeNetwork implements Network {
     return this.#links.get(id)?.isOpen ?? this.#acceptedFrom(id) !== undefined
   }
 
-  /** Sets the handler for new clients that do not have full access. */
+  /** Sets the handler that receives the identity of each newly connected client that does not have full access. */
   onCaller(handler: (from: Endpoint, caller: Caller) => void): void {
     this.#onCaller = handler
   }
@@ -296,12 +300,12 @@ export class NodeNetwork implements Network {
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
       check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
-      // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
+      // Stop replying on the connection that the member dialed: if it has moved, that connection may be dead.
       onOpen: () => this.#connectedTo(id),
       onClosedByPeer: () => this.#closedBy(id),
       onPayload: (payload) => {
-        // The member sends here only while its own outgoing connection is down, whatever our end of that connection
-        // looks like.
+        // A member with a lower ID sends on the connection that we dialed only while its own is down. So stop replying
+        // on its connection, even if our end of it still looks open.
         if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },
@@ -320,8 +324,8 @@ export class NodeNetwork implements Network {
       versionMin,
       versionMax,
       clusterId: this.#clusterId,
-      // On a connection opened by `connect`, even a node acts as a client, so that responses return on the same
-      // connection.
+      // On a connection opened by `connect`, even a node identifies itself as a client (ID 0), so that responses return
+      // on the same connection.
       nodeId: expectedNodeId === 0 ? 0 : this.#ownId,
       expectedNodeId,
       ...(expectedNodeId === 0 && this.#options.token !== undefined && { token: this.#options.token }),

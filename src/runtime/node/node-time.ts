@@ -10,7 +10,7 @@ import { stderrLogger } from './stderr-logger.ts'
 
 const timers = new IndexedSet<NodeTimer>()
 
-/** Node's clock, timers, random numbers and HTTP, for blocks. */
+/** The runtime for building blocks such as queues and locks: Node's clock, timers, random numbers and HTTP. */
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger

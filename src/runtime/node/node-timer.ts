@@ -1,7 +1,7 @@
 import type { Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Timer } from '../runtime.ts'
 
-/** Node fires a longer timeout immediately, so longer waits are chained. */
+/** The longest delay that `setTimeout` supports. It fires a longer one immediately, so longer waits are chained. */
 const DELAY_MS_MAX = 2 ** 31 - 1
 
 const isCancelled = (): void => {}
@@ -13,12 +13,12 @@ export class NodeTimer implements Timer, Indexed {
   readonly #dueMs: number
   #timeout: NodeJS.Timeout
 
-  /** `all` holds the timer until it fires or is cancelled. */
+  /** Starts the timer. It stays in the set `all` until it fires or is cancelled. */
   constructor(delayMs: number, fire: () => void, all: IndexedSet<NodeTimer>) {
     this.#fire = fire
     this.#all = all
     this.#dueMs = performance.now() + delayMs
-    // Callers compute what is left until a deadline, and Node warns if that is negative.
+    // Clamp the delay to 0: callers pass the time left until a deadline, and Node warns if that is negative.
     this.#timeout = setTimeout(NodeTimer.#expire, Math.min(Math.max(0, delayMs), DELAY_MS_MAX), this)
     all.add(this)
   }
@@ -31,7 +31,7 @@ export class NodeTimer implements Timer, Indexed {
   }
 
   static #expire(timer: NodeTimer): void {
-    // Node rounds its own clock down and may come up to a millisecond early.
+    // Node rounds its own clock down, so a timeout may fire up to a millisecond early. If so, wait for the rest.
     const leftMs = timer.#dueMs - performance.now()
     if (leftMs > 0) {
       timer.#timeout = setTimeout(NodeTimer.#expire, Math.min(leftMs, DELAY_MS_MAX), timer)

@@ -4,7 +4,8 @@ const INTERVAL_MS = 1_000
 const TIMEOUT_MS = 5_000
 const RANDOM_BYTES = 1_024
 /**
- * The wall clock has millisecond resolution. A larger difference means that it was adjusted, or that the machine slept.
+ * The largest tolerated difference between the tracer's clock and the wall clock, which has millisecond resolution. A
+ * larger difference means that the wall clock was adjusted, or that the machine slept.
  */
 const DRIFT_MS_MAX = 5
 

@@ -1,19 +1,20 @@
 /** Limits on incoming connections to one port. */
 export interface ConnectionLimits {
   readonly clients: number
-  /** Additional connections, for members and for refusing excess clients. */
+  /** Connections allowed beyond `clients`: for cluster members, and for sending a refusal to excess clients. */
   readonly others: number
 }
 
 /** File descriptors reserved for the log, the tables and connections to members. A node starts with about 50. */
 const RESERVED_MIN = 80
 const RESERVED_MAX = 512
-/** Used if the system reports no limit, as on Windows. */
+/** The open file limit to assume if the system reports none, as on Windows. */
 const UNLIMITED = 65_536
 
 /**
- * The limits for each of a node's two ports: what remains of the open file limit after the node's own reserve. A node
- * that cannot open its next log file must exit, so unlimited clients could take it down.
+ * Computes the connection limits for each of a node's two ports, from the open file limit minus the descriptors
+ * reserved for the node itself. A node that cannot open its next log file must exit, so unlimited clients could take it
+ * down.
  */
 export function connectionLimits(openFilesMax = readOpenFilesMax()): ConnectionLimits {
   const reserved = Math.min(Math.max(Math.floor(openFilesMax / 4), RESERVED_MIN), RESERVED_MAX)
@@ -23,7 +24,7 @@ export function connectionLimits(openFilesMax = readOpenFilesMax()): ConnectionL
   }
 }
 
-/** `ulimit -n`, which Node raises to the hard limit when it starts. */
+/** Returns the process's open file limit (`ulimit -n`), which Node raises to the hard limit when it starts. */
 function readOpenFilesMax(): number {
   const { userLimits } = process.report.getReport() as unknown as {
     readonly userLimits?: { readonly open_files?: { readonly soft: number | 'unlimited' } }

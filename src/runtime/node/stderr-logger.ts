@@ -2,7 +2,9 @@ import { errorDetails, formatErrorDetails } from '../../foundation/error-details
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 
 const WINDOW_MS = 60_000
-/** Entries per window, for one event of one worker, and for one event of all workers together. */
+/**
+ * Maximum log entries per minute for one event name: from one source (such as a worker), and from all sources together.
+ */
 const PER_SOURCE_MAX = 5
 const PER_EVENT_MAX = 30
 
@@ -43,7 +45,7 @@ export function stderrLogger(write = (text: string): unknown => process.stderr.w
     }
     window.bySource.set(where, count + 1)
     window.written++
-    // The message of a DureError is complete. For any other error the stack shows where to look.
+    // Print the stack only for errors other than `DureError`, whose message alone explains the problem.
     const hasStack = err instanceof Error && err.name !== 'DureError' && err.stack?.includes('\n') === true
     print(level, hasStack ? `${message}\n${formatErrorDetails(errorDetails(err))}` : message)
   }
@@ -54,5 +56,8 @@ export function stderrLogger(write = (text: string): unknown => process.stderr.w
   }
 }
 
-/** Messages quote user data, which must neither control the terminal nor look like the start of another entry. */
+/**
+ * Replaces control characters and indents continuation lines. Log messages quote user data, which must neither control
+ * the terminal nor look like the start of another log entry.
+ */
 const printable = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\uFFFD').replaceAll('\n', '\n  ')

@@ -22,17 +22,17 @@ export interface TlsIdentity {
 }
 
 /**
- * An identity that may be renewed while the process runs. `current` returns the same object until the certificates
- * change.
+ * Provides TLS certificates that may be renewed while the process runs. `current` returns the same object until the
+ * certificates change.
  */
 export interface TlsSource {
   current(): TlsIdentity
 }
 
-/** How often the files are checked for changes. */
+/** How often the certificate files are checked for changes. */
 const POLL_MS = 10_000
 
-/** The paths of an identity's files. */
+/** The paths of the CA certificate, the process's own certificate and its private key. */
 type Paths = Readonly<{ ca: string; cert?: string; key?: string }>
 
 /** Certificates in files, read again when they have changed. */
@@ -64,7 +64,10 @@ class TlsFiles implements TlsSource {
     return this.#identity
   }
 
-  /** The modification time of every file, because a newly installed file may be older than the others. */
+  /**
+   * Returns the modification times of all certificate files, to detect a change. The newest time alone would not do,
+   * because a newly installed file may be older than the others.
+   */
   #lastChanges(): string {
     return Object.values(this.#paths)
       .map((path) => this.#readOrThrow(path, () => statSync(path).mtimeMs))
@@ -78,7 +81,7 @@ class TlsFiles implements TlsSource {
       cert === undefined || key === undefined
         ? { ca: read(ca) }
         : { ca: read(ca), cert: read(cert), key: read(key) }
-    // The two files are not replaced atomically, so check that the certificate matches the key.
+    // Check that the certificate matches the private key, because their two files are not replaced atomically.
     this.#readOrThrow(cert ?? ca, () => createSecureContext(tlsOptions(identity)))
     return identity
   }
@@ -97,7 +100,10 @@ class TlsFiles implements TlsSource {
   }
 }
 
-/** The identity `name`, such as `node-1` or `client`, in a directory created by `dure certificates create`. */
+/**
+ * Loads the certificate called `name`, such as `node-1` or `client`, from a directory created by `dure certificates
+ * create`.
+ */
 export const certificatesIn = (directory: string, name: string): TlsSource =>
   new TlsFiles({
     ca: join(directory, 'authority.crt'),
@@ -105,7 +111,9 @@ export const certificatesIn = (directory: string, name: string): TlsSource =>
     key: join(directory, `${name}.key`),
   })
 
-/** The identity of a client, which may have no certificate and use a token instead. */
+/**
+ * Loads a client's TLS files from a directory. The client certificate is optional, because a client may use a token.
+ */
 export const clientCertificatesIn = (directory: string): TlsSource =>
   existsSync(join(directory, 'client.crt'))
     ? certificatesIn(directory, 'client')
@@ -125,7 +133,10 @@ export const tlsOptions = ({ ca, cert, key }: TlsIdentity): SecureContextOptions
   minVersion: 'TLSv1.3',
 })
 
-/** Clients present a certificate or a token. One with neither is refused after its greeting. */
+/**
+ * The TLS options of a server. Clients present a certificate or a token. One with neither is refused after it has sent
+ * Dure's own handshake message.
+ */
 export const serverOptions = (source: TlsSource): TlsOptions => ({
   ...tlsOptions(source.current()),
   requestCert: true,
@@ -135,7 +146,7 @@ export const serverOptions = (source: TlsSource): TlsOptions => ({
 /** Makes each new connection use the current certificate. */
 export function renewCertificates(server: Server, source: TlsSource): void {
   let identity = source.current()
-  // Before the server's own listener, which begins the handshake.
+  // Prepended, so that the certificate is replaced before the server's own listener begins the TLS handshake.
   server.prependListener('connection', () => {
     const current = source.current()
     if (current === identity) return

@@ -15,7 +15,10 @@ export class UnhandledRejections {
     process.on('unhandledRejection', this.#listen)
   }
 
-  /** Node reports rejections at the end of an event-loop iteration, so this waits for one. */
+  /**
+   * Stops watching for rejections. It first waits one event-loop iteration, because Node reports them at the end of
+   * one.
+   */
   async stop(): Promise<void> {
     await new Promise<void>((resolve) => breathe(resolve))
     process.off('unhandledRejection', this.#listen)

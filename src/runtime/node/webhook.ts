@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { warn } from './warn.ts'
 
-/** The minimum interval between messages. The next one reports everything that happened meanwhile. */
+/** The minimum interval between webhook requests. Problems that occur in between are batched into the next request. */
 const THROTTLE_MS = 60_000
 const TIMEOUT_MS = 10_000
 const RETRY_MS = [1_000, 5_000, 25_000]
@@ -41,7 +41,8 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     setTimeout(send, THROTTLE_MS).unref()
   }
   return ({ kind, where, error }) => {
-    // A node reports each condition only once, so its reports must not replace each other.
+    // Reports with the same name are merged. A cluster alert's name includes its text, because a node sends each alert
+    // only once, and merging would lose it.
     const name = `${kind} ${where} ${kind === 'cluster' ? error : ''}`
     const count = (waiting.get(name)?.count ?? 0) + 1
     // Reinsert, so that the most recent trouble comes last.
@@ -78,7 +79,10 @@ function lineOf({ kind, where, error, count }: Counted): string {
   return `Dure: ${where} ${what}: \`${escapeMarkup(error)}\``
 }
 
-/** Escapes what these services would interpret as a link, a mention or the end of the quotation. */
+/**
+ * Escapes the characters that chat services such as Slack would interpret as a link, a mention or the end of a
+ * quotation.
+ */
 const escapeMarkup = (text: string): string =>
   text
     .slice(0, ERROR_CHARACTERS_MAX)

@@ -1,5 +1,7 @@
 const SLAB_BYTES = 64 << 10
-/** Larger strings get their own allocation, so that little of a slab is wasted. */
+/**
+ * Byte arrays larger than this get their own allocation instead of a part of a slab, so that little space is wasted.
+ */
 const SHARED_BYTES_MAX = SLAB_BYTES / 8
 
 /**

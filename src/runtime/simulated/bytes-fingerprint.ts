@@ -8,8 +8,8 @@ const COPIED_BYTES_MAX = 4_096
 const zeros = new Uint8Array(COPIED_BYTES_MAX)
 
 /**
- * For detecting later whether the buffer was modified. For a small one, comparing with a copy is faster than two
- * checksums.
+ * Records a buffer's content, to detect later whether it was modified. A small buffer is copied, because comparing it
+ * with the copy is faster than computing two checksums.
  */
 export function fingerprintBytes(bytes: Uint8Array, slab: ByteSlab): BytesFingerprint {
   if (bytes.length <= COPIED_BYTES_MAX) return slab.copy(bytes)

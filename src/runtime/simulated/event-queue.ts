@@ -1,6 +1,6 @@
 import type { EventKind } from './trace.ts'
 
-/** The incarnation in which an event runs. */
+/** The run of a simulated process, from its start to its crash, to which an event belongs. */
 interface EventOwner {
   readonly isDead: boolean
   readonly isPaused: boolean
@@ -8,7 +8,9 @@ interface EventOwner {
   readonly process: { readonly number: number; readonly usesPromises: boolean }
 }
 
-/** A scheduled event. Without an `incarnation`, it belongs to the simulation itself. */
+/**
+ * A scheduled event. `incarnation` is the process run that it belongs to; without one, it belongs to the simulation.
+ */
 export class SimulationEvent {
   timeUs: number
   sequence: number
@@ -33,7 +35,7 @@ export class SimulationEvent {
   }
 }
 
-/** Below this many cancelled events cleaning up is not worth it. */
+/** The minimum number of cancelled events before the heap is rebuilt without them. Fewer are not worth the work. */
 const SWEEP_MIN = 1024
 
 /**

@@ -20,7 +20,7 @@ export interface NetworkFaults {
   readonly jitterMs: number
   readonly lossProbability: number
   readonly duplicateProbability: number
-  /** A message overtakes or falls behind by up to `reorderMs`. When 0, a link keeps its order. */
+  /** The probability that a message overtakes or falls behind others, by up to `reorderMs`. At 0, order is kept. */
   readonly reorderProbability: number
   readonly reorderMs: number
   /** The mean interval between network partitions of random shape. */
@@ -40,20 +40,20 @@ export interface DiskFaults {
   /** Whether a crash keeps or loses each 512-byte sector of unsynced writes independently (torn writes). */
   readonly tear: boolean
   readonly syncErrorProbability: number
-  /** Per sync: it and all later requests stall for `stallMs`. */
+  /** The probability that a sync stalls the disk: the sync and all later requests are delayed for `stallMs`. */
   readonly stallProbability: number
   readonly stallMs: Span
   /** Writes that exceed this capacity fail with `full`. */
   readonly capacityBytes: number
-  /** Per read: one of its bits is flipped permanently. */
+  /** The probability that a read permanently flips one bit of the data that it reads. */
   readonly readCorruptionProbability: number
-  /** Per write: it lands on another sector of the same file. */
+  /** The probability that a write lands on the wrong sector of the same file. */
   readonly misdirectedWriteProbability: number
-  /** Per write: it never reaches the medium, although it and its sync succeed. */
+  /** The probability that a write never reaches the disk, although the write and its sync report success. */
   readonly lostWriteProbability: number
   /**
-   * The last three faults damage the disks of at most this many processes per simulation, so that enough intact
-   * replicas survive for the protocol's guarantees.
+   * The maximum number of processes per simulation whose disks may suffer bit flips, misdirected writes or lost writes,
+   * so that enough intact replicas survive for the protocol's guarantees.
    */
   readonly damagedProcessesMax: number
 }
@@ -77,7 +77,7 @@ export interface ClockFaults {
   readonly jumpMsMax: number
 }
 
-/** The latencies of a healthy network and disk, without faults. */
+/** Returns a fault plan with all faults off and the latencies of a healthy network and disk. */
 export function noFaults(): FaultPlan {
   return {
     network: {
@@ -119,9 +119,12 @@ export function noFaults(): FaultPlan {
 }
 
 export interface SwarmLimits {
-  /** Bit flips, misdirected writes and lost writes are enabled only if this is above 0. */
+  /**
+   * The maximum number of processes whose disks may suffer bit flips, misdirected writes and lost writes. These faults
+   * are enabled only if it is above 0.
+   */
   readonly damagedProcessesMax?: number
-  /** Defaults to 1. */
+  /** The maximum number of processes that are down or paused at once (default 1). */
   readonly disturbedMax?: number
 }
 
@@ -131,7 +134,8 @@ export interface SwarmLimits {
  */
 export function swarmFaults(random: SeededRandom, limits: SwarmLimits = {}): FaultPlan {
   const sometimes = (strength: () => number): number => {
-    // Both are always drawn, so that toggling one fault does not change the others.
+    // Draw the strength even if the fault is off, so that toggling one fault does not change the random numbers of
+    // others.
     const on = random.next() < 0.5
     const value = strength()
     return on ? value : 0

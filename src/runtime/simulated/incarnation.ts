@@ -16,17 +16,17 @@ export class Incarnation {
   isDead = false
   isPaused = false
   /**
-   * Whether its machine failed with it: its in-flight messages are lost, and other members see no connection close.
-   * Decided randomly when it crashes.
+   * Whether the whole machine crashed, not only the process. Its in-flight messages are then lost, and other members do
+   * not see its connections close. Decided randomly at the crash.
    */
   outputLost = false
-  /** The events that were deferred while it was paused. */
+  /** The events that were deferred while the process was paused. */
   backlog: SimulationEvent[] = []
 
   onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
   onDisconnect: ((from: Endpoint) => void) | undefined
   onMemberConnection: ((member: Endpoint, isConnected: boolean) => void) | undefined
-  /** The members that were reported to it as disconnected. */
+  /** The cluster members whose disconnection has been reported to this process. */
   readonly lostMembers = new Set<number>()
   nextEndpoint: number
   /** The connections that this process opened with `connect`. */
@@ -35,9 +35,11 @@ export class Incarnation {
   readonly connections = new Map<Endpoint, Connection>()
   /** The member addresses from `setPeers`. Until that is called, every member is reachable. */
   peers: ReadonlyMap<number, readonly string[]> | undefined
-  /** Running members that have sent it a message. It can respond to them even without an address. */
+  /**
+   * The running members that have sent this process a message. It can respond to them without knowing their address.
+   */
   readonly heardFrom = new Set<number>()
-  /** The bytes in flight to it, indexed by the number of the sending process. */
+  /** The number of bytes in flight to this process, indexed by the number of the sending process. */
   readonly inboundBytes: number[] = []
 
   constructor(process: ProcessIdentity, number: number, nextEndpoint: number) {
@@ -61,6 +63,6 @@ export interface ClientLink {
   readonly endpoint: Endpoint
   readonly nodeId: number
   connection: Connection | undefined
-  /** The earliest time to redial after a refusal. */
+  /** The earliest time at which the client may reconnect after a refused connection. */
   retryAtUs: number
 }

@@ -17,7 +17,7 @@ export interface NemesisCounts {
 
 export interface NemesisOptions {
   readonly untilMs: number
-  /** The nemesis continues past `untilMs` until this holds, but no longer than `atMostMs`. */
+  /** Fault injection continues past `untilMs` until this function returns true, but no longer than `atMostMs`. */
   readonly enough?: (counts: NemesisCounts) => boolean
   readonly atMostMs?: number
 }
@@ -25,7 +25,7 @@ export interface NemesisOptions {
 /** The share of network partitions that also reset connections. */
 const RESET_PROBABILITY = 0.5
 
-/** How often `enough` is checked. */
+/** How often `NemesisOptions.enough` is asked whether fault injection may stop, once `untilMs` has passed. */
 const EXTENSION_MS = 1_000
 
 /** The part of `Simulation` that the nemesis uses. */
@@ -117,7 +117,7 @@ export class Nemesis {
   }
 
   #restart(process: SimulatedProcess): void {
-    // A retired process is not restarted.
+    // Restart the process, unless it is running again or was permanently removed (`retire`) in the meantime.
     if (!process.isRunning && process.isDisturbed) process.restart()
   }
 
@@ -164,7 +164,10 @@ export class Nemesis {
     })
   }
 
-  /** Resets about half of the connections, like a firewall that is reconfigured. Those that are not cut reconnect. */
+  /**
+   * Resets about half of the connections between members, like a firewall that is reconfigured. The members reconnect
+   * unless a partition separates them.
+   */
   #resetConnections(members: readonly SimulatedProcess[]): void {
     for (const [index, left] of members.entries()) {
       for (const right of members.slice(index + 1))
@@ -181,7 +184,7 @@ export class Nemesis {
     const one = members[0]!
     switch (shape) {
       case 'halves': {
-        // Each client joins one side, or stays connected to both.
+        // Each client is put on one side of the partition, or stays connected to both.
         const clients = shuffled(
           processes.filter((process) => !process.isDisturbed),
           random,

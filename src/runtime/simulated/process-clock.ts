@@ -8,7 +8,10 @@ const WALL_START_MS = 1_704_067_200_000
 export class ProcessClock {
   readonly #world: Scheduler
   readonly #random: SeededRandom
-  /** Arbitrary and different for each process, so that code cannot rely on comparing them. */
+  /**
+   * The initial value of the monotonic clock. It differs for each process, so that code cannot rely on comparing the
+   * monotonic clocks of two processes.
+   */
   readonly #monotonicStartMs: number
   readonly #rate: number
   #wallOffsetMs: number

@@ -8,14 +8,17 @@ export interface Scheduler {
   readonly nowUs: number
   /** The faults that may be injected now. */
   readonly faults: FaultPlan
-  /** Runs `run` after the delay. The event is dropped if the incarnation has crashed by then, and deferred while it is paused. */
+  /**
+   * Runs `run` after the delay. The event is dropped if its process has crashed by then, and deferred while the process
+   * is paused.
+   */
   schedule(
     kind: EventKind,
     incarnation: Incarnation | undefined,
     delayUs: number,
     run: () => void,
   ): SimulationEvent
-  /** Queues a deferred event again, for the current time. */
+  /** Queues an event that was deferred while its process was paused, to run at the current time. */
   reschedule(event: SimulationEvent): void
   cancel(event: SimulationEvent): void
   /** Adds an event to the trace. */

@@ -11,7 +11,7 @@ const zeroPage = new Uint8Array(PAGE_BYTES)
 /** A sector's content before it was changed; undefined for all zeros. */
 type Before = Uint8Array | undefined
 
-/** The changes between two syncs, kept so that a crash can undo them. */
+/** The changes to a file between two syncs, kept so that a simulated crash can undo them. */
 interface Generation {
   readonly number: number
   readonly sectors: Map<number, Before>
@@ -19,12 +19,12 @@ interface Generation {
 }
 
 /**
- * The bytes of one file on a disk with a cache: the pages as the process sees them, and the previous content of each
- * unsynced sector.
+ * The bytes of one file on a simulated disk with a write cache: the pages as the process sees them, and the previous
+ * content of each unsynced sector.
  *
- * Starting a sync seals a generation. If the sync succeeds, that generation and all earlier ones are durable. If it
- * fails, they can never become durable, even if later syncs succeed, because the operating system has dropped them from
- * its cache.
+ * The changes between the starts of two syncs form a generation. If a sync succeeds, its generation and all earlier
+ * ones are durable. If it fails, they can never become durable, even if later syncs succeed, because the operating
+ * system has dropped them from its cache.
  */
 export class Sectors {
   sizeBytes = 0
@@ -34,12 +34,12 @@ export class Sectors {
   #doomed: Generation = { number: -1, sectors: new Map(), sizeBefore: undefined }
   readonly #slab: ByteSlab
 
-  /** Previous sector contents are copied into the slab, which many files may share. */
+  /** `slab` allocates the copies of previous sector contents. Many files may share one slab. */
   constructor(slab: ByteSlab = new ByteSlab()) {
     this.#slab = slab
   }
 
-  /** The space that the file occupies on the medium. */
+  /** The space that the file occupies on the simulated disk. */
   get allocatedBytes(): number {
     return this.#pageCount * PAGE_BYTES
   }
@@ -48,7 +48,7 @@ export class Sectors {
     return this.#doomed.sectors.size === 0 && this.#generations.every(isEmpty) && isEmpty(this.#doomed)
   }
 
-  /** How much a write there would add to the medium. */
+  /** How many more bytes of disk space the file would occupy after a write of `length` bytes at `offset`. */
   growthBytes(offset: number, length: number): number {
     let growth = 0
     for (let page = Math.floor(offset / PAGE_BYTES); page * PAGE_BYTES < offset + length; page++) {
@@ -96,7 +96,7 @@ export class Sectors {
     this.#resize(size)
   }
 
-  /** Corrupts the medium itself, so neither a sync nor a crash undoes it. */
+  /** Flips one bit as corruption of the disk itself would, so that neither a sync nor a crash undoes it. */
   flipBit(offset: number, bit: number): void {
     const number = Math.floor(offset / PAGE_BYTES)
     if (this.#pages[number] !== undefined) this.#page(number)[offset % PAGE_BYTES]! ^= 1 << bit

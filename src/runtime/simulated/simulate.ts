@@ -15,7 +15,7 @@ export interface SimulateOptions {
   readonly seeds?: number | readonly number[]
   /** The length of the fault phase in virtual time (default 10,000 ms). The scenario may end earlier or later. */
   readonly durationMs?: number
-  /** A scenario that has not ended by this time fails (default: the fault phase plus 60,000 ms). */
+  /** A scenario fails if it has not ended after this much virtual time (default: `durationMs` plus 60,000 ms). */
   readonly limitMs?: number
   /** With `swarm`, the default, each seed determines which faults occur and how severe they are. */
   readonly faults?: 'none' | 'swarm' | FaultPlan
@@ -36,7 +36,7 @@ const optionNames: Names<SimulateOptions> = {
 
 export interface SimulatedRun {
   readonly seed: number
-  /** If two runs of one seed have different hashes, they depend on something other than the seed. */
+  /** A hash of all events of the run. If it differs between two runs of one seed, the code is not deterministic. */
   readonly traceHash: string
   readonly eventCount: number
   readonly virtualMs: number
@@ -86,7 +86,7 @@ function seedsOf(options: SimulateOptions): readonly number[] {
   if (options.seed !== undefined) return [options.seed]
   const seeds = options.seeds ?? 1
   if (typeof seeds === 'object') return seeds
-  // NaN would run no seeds and pass, and a string would be iterated character by character.
+  // Validate the count: NaN would run no seeds and pass, and a string would be iterated character by character.
   if (Number.isSafeInteger(seeds) && seeds >= 0) return Array.from({ length: seeds }, (_, i) => i + 1)
   throw new DureError('invalid', `seeds is ${described(seeds)}: pass a whole number, or an array of seeds`)
 }
@@ -130,7 +130,7 @@ async function runSeed(
   try {
     await simulation.runAwaiting(over, { withinMs: limitMs }, doors)
   } catch (error) {
-    // A service's error is often caused by a forbidden call.
+    // Add the seed and the last events to the error. It is often caused by a call to a blocked nondeterministic API.
     throw simulation.failure(error)
   } finally {
     await rejections.stop()

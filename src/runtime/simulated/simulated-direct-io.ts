@@ -7,11 +7,14 @@ import { SECTOR_BYTES } from './sectors.ts'
 
 /** The share of disks whose file system supports `O_DIRECT`. */
 const SUPPORTED_PROBABILITY = 0.8
-/** Per opened file: the flag is accepted, but its writes are rejected. */
+/** The probability that a file can be opened with `O_DIRECT`, but then rejects its direct writes. */
 const REFUSED_PROBABILITY = 0.1
-/** Per write. */
+/** The probability that a direct write is short, that is, writes only a part of its bytes. */
 const SHORT_PROBABILITY = 0.01
-/** Much smaller than the buffer on Node, so that the small batches of a simulation also exceed it. */
+/**
+ * The maximum size of the direct write buffer, in blocks. It is much smaller than on Node, so that the small write
+ * batches of a simulation also overflow it.
+ */
 const BUFFER_BLOCKS_MAX = 8
 
 /** The writes that a simulated file performs for its direct appends. */
@@ -22,8 +25,8 @@ interface DirectTarget {
 }
 
 /**
- * `O_DIRECT` on one simulated disk. The seed decides whether the disk supports it, and when a write is refused or short.
- * These are not faults of the plan, because `BlockAppender` must hide them from its caller.
+ * Simulates `O_DIRECT` on one disk. The seed decides whether the disk supports it, and when a write is refused or
+ * short. These cases occur regardless of the `FaultPlan`, because `BlockAppender` must hide them from its caller.
  */
 export class SimulatedDirectIo {
   readonly #random: SeededRandom
@@ -35,7 +38,7 @@ export class SimulatedDirectIo {
     this.#isSupported = random.chance(SUPPORTED_PROBABILITY)
   }
 
-  /** Returns undefined if the file system does not support direct writes. */
+  /** Opens a file for direct appends. Returns undefined if this disk does not support direct writes. */
   open(target: DirectTarget): BlockAppender | undefined {
     if (!this.#isSupported) return undefined
     const random = this.#random

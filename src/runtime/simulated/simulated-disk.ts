@@ -21,7 +21,7 @@ export interface DiskHost extends Scheduler {
 /** The process to which a disk belongs. */
 interface DiskOwner {
   readonly number: number
-  /** Whether this disk may be damaged, if at most `processesMax` disks may be. */
+  /** Whether a fault may corrupt this process's disk, given that at most `processesMax` disks may be corrupted. */
   mayDamage(processesMax: number): boolean
 }
 
@@ -45,7 +45,7 @@ export class SimulatedDisk {
     this.#directIo = new SimulatedDirectIo(random.fork('direct I/O'))
   }
 
-  /** The plan's faults, unless this disk was given its own. */
+  /** This disk's fault settings: those from `setFaults`, or else those of the simulation's fault plan. */
   get faults(): DiskFaults {
     return this.#ownFaults ?? this.#world.faults.disk
   }
@@ -60,7 +60,7 @@ export class SimulatedDisk {
     this.#stalledUntilUs = Math.max(this.#stalledUntilUs, this.#world.nowUs + forMs * 1_000)
   }
 
-  /** Flips one bit of a file on the medium. */
+  /** Permanently flips one bit of a file, to simulate disk corruption. */
   flipBit(path: string, offsetBytes: number, bit = 0): void {
     this.#names.get(normalPath(path))?.flipBit(offsetBytes, bit)
   }
@@ -99,16 +99,19 @@ export class SimulatedDisk {
     if (isLost) this.#world.diskFaultStruck()
   }
 
-  // The methods below serve this disk's files.
+  // The methods below are called by `SimulatedFile`.
 
-  /** Whether a fault of this probability strikes now. */
+  /** Randomly decides whether a fault with this probability occurs now. */
   strikes(probability: number): boolean {
     const struck = this.#random.chance(probability)
     if (struck) this.#world.diskFaultStruck()
     return struck
   }
 
-  /** Like `strikes`, for faults that destroy data. Only a limited number of processes may suffer them. */
+  /**
+   * Randomly decides whether a fault that destroys data occurs now. Only a limited number of processes may suffer such
+   * faults.
+   */
   damages(probability: number): boolean {
     const struck =
       this.#random.chance(probability) && this.#process.mayDamage(this.faults.damagedProcessesMax)
@@ -120,7 +123,7 @@ export class SimulatedDisk {
     return this.#random.integer(min, max)
   }
 
-  /** Completes a request after a random latency. `work` determines the outcome at that time. */
+  /** Completes a disk request after a random latency, by calling `work`, which determines the outcome at that time. */
   later(incarnation: Incarnation, latency: Span, sizeBytes: number, work: () => void): void {
     if (incarnation.isDead) return
     const takesUs =
@@ -144,7 +147,7 @@ export class SimulatedDisk {
     )
   }
 
-  // The `Disk` for the runtime of one incarnation.
+  // Creates the `Disk` interface for one run of the process, from its start to its crash.
 
   openFor(incarnation: Incarnation): Disk {
     const open = (path: string, sectors: Sectors, appends = false): DiskFile =>

@@ -22,7 +22,7 @@ interface FileDevice {
   hasRoomFor(growthBytes: number): boolean
 }
 
-/** An open file of one incarnation. A write reaches the cache immediately, and its callback comes later. */
+/** A file that a simulated process has open. A write reaches the cache immediately, and its callback comes later. */
 export class SimulatedFile implements DiskFile {
   readonly path: string
   readonly #sectors: Sectors
@@ -44,7 +44,8 @@ export class SimulatedFile implements DiskFile {
     this.#incarnation = incarnation
     this.#disk = disk
     this.#direct = directIo?.open({
-      // If the disk is full, the fallback that follows a short write reports it.
+      // Ignore a disk-full error here. `put` only simulates a short write, and the fallback write after it reports the
+      // error.
       put: (offsetBytes, bytes) => void this.#put(offsetBytes, bytes),
       writeSynced: (offsetBytes, bytes, done) => this.#writeAndSync(offsetBytes, bytes, done),
     })

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Sectors } from './sectors.ts'
 
-/** The creation, renaming or removal of a name. It is durable once its directory is synced. */
+/** The creation, renaming or removal of a directory entry. It is durable once its directory is synced. */
 interface Change {
   readonly directory: string
   readonly number: number
@@ -9,13 +9,16 @@ interface Change {
 }
 
 /**
- * The file names of one disk, both as the process sees them and as they are on the medium. A crash keeps a random
- * prefix of the unsynced changes, as a journaling file system would.
+ * The directory entries of one simulated disk, both as the process sees them and as they are durably stored. A crash
+ * keeps a random prefix of the unsynced changes, as a journaling file system would.
  */
 export class SimulatedNames {
   #visible = new Map<string, Sectors>()
   #durable = new Map<string, Sectors>()
-  /** Directories are durable at once, because losing one would test nothing more than losing its files. */
+  /**
+   * The existing directories. They are durable at once, because losing one would test nothing more than losing its
+   * files.
+   */
   readonly directories = new Set<string>([''])
   #pending: Change[] = []
   #changes = 0
@@ -81,7 +84,7 @@ export class SimulatedNames {
     this.directories.add('')
   }
 
-  /** Every file that still has a visible or durable name. */
+  /** Returns every file that still has a directory entry, either visible to the process or durably stored. */
   files(): Set<Sectors> {
     return new Set([...this.#visible.values(), ...this.#durable.values()])
   }

@@ -9,21 +9,21 @@ import type { ClientLink, Connection, Incarnation, ProcessIdentity } from './inc
 import type { Scheduler } from './scheduler.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
-/** As in the Node network, a refused connection is not redialed for this long. */
+/** After a refused connection, a process waits this long before it reconnects, as in `NodeNetwork`. */
 const REDIAL_US = 20_000
 const QUEUE_BYTES_MAX = 32 << 20
 const MESSAGE_BYTES_MAX = 8 << 20
 
-/** One direction between two processes. */
+/** The state of the network link from one process to another, in that direction only. */
 interface Link {
   readonly delayUs: number
   readonly random: SeededRandom
   isCut: boolean
-  /** After a reset, messages that are sent before this time are lost. */
+  /** After a connection reset, messages that are sent on this link before this time are lost. */
   redialAtUs: number
   /** No message on this link arrives before this time. */
   cloggedUntilUs: number
-  /** Keeps the order while reordering is off. */
+  /** The arrival time of the last message. While reordering is off, no later message arrives before it. */
   lastArrivalUs: number
 }
 
@@ -47,7 +47,7 @@ export class SimulatedNetwork {
     this.#random = random
   }
 
-  // Fault injection, for tests and for the nemesis.
+  // Fault injection, for tests and for the random fault injector (`Nemesis`).
 
   /** Cuts one direction of a link. Messages in flight are lost too. */
   cutOneWay(from: SimulatedProcess, to: SimulatedProcess): void {
@@ -81,7 +81,7 @@ export class SimulatedNetwork {
     for (const other of this.#world.processes) if (other !== process) this.cut(process, other)
   }
 
-  /** Two halves that cannot reach each other, and one member that reaches both. */
+  /** Partitions the members into two halves that cannot reach each other, except for one member that reaches both. */
   bridge(members: readonly SimulatedProcess[]): void {
     const middle = members.length >>> 1
     for (const left of members.slice(0, middle)) {
@@ -89,7 +89,10 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Each member reaches just enough neighbours on either side to see a majority, and each sees a different one. */
+  /**
+   * Partitions the members into a ring, in which each reaches just enough neighbours on either side to see a majority,
+   * and each sees a different majority.
+   */
   majorityRing(members: readonly SimulatedProcess[]): void {
     const count = members.length
     const reach = Math.ceil(((count >>> 1) + 1 - 1) / 2)
@@ -238,7 +241,10 @@ export class SimulatedNetwork {
     }
   }
 
-  /** As in TCP, the close arrives after the messages in flight. Returns its delay. */
+  /**
+   * Tells the process `to` that a member's connection has closed. As in TCP, the notification arrives after the
+   * messages in flight. Returns its delay.
+   */
   #notifyMemberLost(to: Incarnation, member: ProcessIdentity): number {
     const link = this.#link(member, to.process)
     const delayUs = Math.max(
@@ -296,7 +302,8 @@ export class SimulatedNetwork {
         to.inboundBytes[from.process.number]! -= size
         if (link.isCut || (from.isDead && from.outputLost)) return
         if (connection !== undefined && !connection.isOpen) return
-        // Avoids `assert`, so that the message is built only on failure.
+        // Check that the sender has not modified the message. This avoids `assert`, so that the error text is built
+        // only on failure.
         if (checksum(message) !== check) {
           throw new AssertionError(`${from.process.name} left the bytes of a message alone after sending it`)
         }
@@ -305,7 +312,7 @@ export class SimulatedNetwork {
           to.heardFrom.add(from.process.nodeId)
           if (to.lostMembers.size > 0) reconnect(to, from.process.nodeId)
         }
-        // A copy, so that two processes never share bytes.
+        // Deliver a copy, so that two processes never share memory.
         to.onMessage?.(sender, this.#slab.copy(message))
       })
     }
@@ -315,7 +322,7 @@ export class SimulatedNetwork {
   #delayUs(link: Link): number {
     const faults = this.#world.faults.network
     const now = this.#world.nowUs
-    // Squared, so that the jitter is usually small and occasionally large.
+    // The random number is squared below, so that the jitter is usually small and occasionally large.
     const luck = link.random.next()
     let arrival = now + link.delayUs + Math.ceil(luck * luck * faults.jitterMs * 1_000)
     if (link.random.chance(faults.reorderProbability)) {

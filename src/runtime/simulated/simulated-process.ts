@@ -13,9 +13,15 @@ export interface ProcessOptions {
    * the process is a client.
    */
   readonly nodeId?: number
-  /** Set to false if its code uses only callbacks. `runAwaiting` then skips the wait for promises after its events. */
+  /**
+   * Set to false if the process's code uses only callbacks. `Simulation.runAwaiting` then does not drain the microtask
+   * queue after its events.
+   */
   readonly promises?: boolean
-  /** Whether the nemesis may crash, pause or partition it and move its clock. By default, true for members. */
+  /**
+   * Whether fault injection may crash, pause or partition the process and move its clock. By default, true if it has a
+   * `nodeId`.
+   */
   readonly disturbed?: boolean
 }
 
@@ -68,7 +74,7 @@ export class SimulatedProcess {
     this.clock = new ProcessClock(world, this.#random.fork('clock'))
   }
 
-  /** Whether the nemesis may inject faults into it. */
+  /** Whether the random fault injector (`Nemesis`) may inject faults into this process. */
   get isDisturbed(): boolean {
     return this.#isDisturbed && !this.#isRetired
   }
@@ -86,7 +92,7 @@ export class SimulatedProcess {
     return this.#incarnations
   }
 
-  /** The running incarnation, if any. */
+  /** The state of the current run of the process, or undefined while it is stopped. */
   get incarnation(): Incarnation | undefined {
     return this.#incarnation
   }
@@ -123,8 +129,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Kills the process. Its memory and the messages in flight to it are lost; the fault plan decides about unsynced
-   * bytes.
+   * Kills the process. Its memory and the messages in flight to it are lost. The fault plan decides whether its
+   * unsynced disk writes are lost too.
    */
   crash(): void {
     const incarnation = this.#incarnation
@@ -146,7 +152,7 @@ export class SimulatedProcess {
     this.start(this.#main)
   }
 
-  /** Defers all its events until `resume`, when they run in a burst. */
+  /** Pauses the process: all its events are deferred until `resume`, when they run in a burst. */
   pause(): void {
     const incarnation = this.#incarnation
     if (incarnation === undefined || incarnation.isPaused) return
@@ -166,13 +172,13 @@ export class SimulatedProcess {
     }
   }
 
-  /** Removes its machine permanently. The nemesis ignores it, and it cannot be restarted. */
+  /** Stops the process permanently. It gets no more injected faults, and cannot be restarted. */
   retire(): void {
     this.crash()
     this.#isRetired = true
   }
 
-  /** Empties its disk, as if the machine were replaced. */
+  /** Empties the process's disk, as if the machine were replaced. */
   wipeDisk(): void {
     assert(this.#incarnation === undefined, `${this.name} is stopped when its disk is wiped`)
     this.disk.wipe()

@@ -12,9 +12,15 @@ import type { ProcessClock } from './process-clock.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 
-/** The maximum duration of an event-loop iteration. `soon` batches what arrives meanwhile. */
+/**
+ * The maximum duration of a simulated event-loop iteration. A `soon` callback runs after it, and so batches the
+ * messages that arrive meanwhile.
+ */
 const TURN_US_MAX = 40
-/** The share of incarnations that run a quiet `soon` at once, as Node does. The others ignore the hint, and batch more. */
+/**
+ * The probability that a started process honors the `isQuiet` hint of `soon`, and runs the callback right after the
+ * current event, as the Node runtime does. Other processes ignore the hint, and so batch more messages.
+ */
 const QUIET_PATH_PROBABILITY = 0.75
 
 /** Thrown by `abort` to unwind the code of the aborted process. The simulation catches it. */
@@ -22,7 +28,7 @@ export class ProcessEnded extends Error {
   override readonly name = 'ProcessEnded'
 }
 
-/** The part of `SimulatedNetwork` that an incarnation uses. */
+/** The part of `SimulatedNetwork` that the runtime of a simulated process uses. */
 interface NetworkAccess {
   send(from: Incarnation, to: Endpoint, message: Uint8Array): SendOutcome
   connect(from: Incarnation, address: string): Endpoint
@@ -45,13 +51,13 @@ interface RuntimeProcess {
   abort(incarnation: Incarnation, reason: Error): void
 }
 
-/** The runtime of one incarnation of a process. After the crash, all its methods do nothing. */
+/** The `Runtime` for one run of a simulated process. After that process crashes, all its methods do nothing. */
 export class SimulatedRuntime implements Runtime {
   readonly clock: Clock
   readonly random: Random
   readonly network: Network
   readonly disk: Disk
-  /** See `BlockRuntime`. */
+  /** Errors are stored without stack traces, whose file paths would make a run differ between machines. */
   readonly omitsStacks = true
   readonly #world: RuntimeHost
   readonly #incarnation: Incarnation
@@ -146,7 +152,7 @@ class IncarnationNetwork implements Network {
     if (!this.#incarnation.isDead) this.#world.network.disconnect(this.#incarnation, endpoint)
   }
 
-  /** Removed members are not refused here. They may send, and the protocol ignores them. */
+  /** Unlike `NodeNetwork`, this does not refuse removed members. They may still send, and the protocol ignores them. */
   setPeers(peers: ReadonlyMap<number, readonly string[]>): void {
     this.#incarnation.peers = peers
   }

@@ -82,13 +82,13 @@ export class SimulatedWorld {
     this.simulation.afterEvent(check)
   }
 
-  /** Adds a note to the diagram that a failure prints. */
+  /** Adds a note to the event diagram that is printed if the simulation fails. */
   note(words: string): void {
     this.simulation.note(words)
   }
 }
 
-/** A service of user code, in a process that can crash. */
+/** A handle to a user's service that runs in a simulated process, which can crash and restart. */
 export class SimulatedService<Service> {
   readonly process: SimulatedProcess
   #current: Service | undefined
@@ -97,7 +97,7 @@ export class SimulatedService<Service> {
     this.process = process
   }
 
-  /** The service of the running incarnation. Throws while the process is down. */
+  /** The service instance that was created at the process's latest start. Throws while the process is down. */
   get service(): Service {
     if (!this.process.isRunning) {
       throw new DureError('unavailable', `${this.process.name} is down; call it again after its restart`)

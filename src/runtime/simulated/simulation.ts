@@ -15,7 +15,10 @@ import { SimulationError } from './simulation-error.ts'
 import { drawSpaceTimeDiagram } from './space-time-diagram.ts'
 import { type EventKind, Trace } from './trace.ts'
 
-/** Subtracted from the sequence number of a tick, so that it precedes all other events of the same time. */
+/**
+ * Subtracted from the sequence number of a simulated `nextTick` event, so that it runs before all other events that are
+ * due at the same time.
+ */
 const TICK_PRIORITY = 2 ** 30
 
 export interface SimulationOptions {
@@ -24,7 +27,7 @@ export interface SimulationOptions {
   readonly faults?: FaultPlan
   /** How many of the last events a failure's diagram shows (default 40). */
   readonly pictureEvents?: number
-  /** Describes a message in a few words. Called only when a diagram is drawn. */
+  /** Describes a network message in a few words. Called only when the event diagram of a failure is drawn. */
   readonly describeMessage?: (message: Uint8Array) => string
   /** How to replay a failure, for example a command. */
   readonly replay?: string
@@ -76,7 +79,7 @@ export class Simulation {
     return this.#faults
   }
 
-  /** Turns off all further faults. Lost data stays lost, and slow links stay slow. */
+  /** Stops injecting faults. Data that was already lost is not restored, and links keep their base delay. */
   calm(): void {
     this.#faults = noFaults()
   }
@@ -154,7 +157,7 @@ export class Simulation {
     this.#trace.record(this.#nowUs, 'note', process?.number ?? -1, -1, bytes.length, checksum(bytes), words)
   }
 
-  // Running.
+  // Methods that run the simulation.
 
   /** Runs synchronously up to this virtual time. */
   run(options: { readonly untilMs: number }): void {
@@ -200,7 +203,7 @@ export class Simulation {
     return held
   }
 
-  /** Runs the next event. Returns whether promises may need to settle afterwards. */
+  /** Runs the next event. Returns whether the microtask queue must be drained afterwards. */
   #step(): boolean {
     const event = this.#queue.pop()
     if (event === undefined) return false
@@ -215,8 +218,8 @@ export class Simulation {
     }
     this.#eventCount++
     const { kind } = event
-    // Recorded here instead of by the event: these are the most frequent events, and a wrapper for each would cost more
-    // than the record.
+    // Timer and `soon` events are added to the trace here rather than by their callbacks. They are the most frequent
+    // events, and wrapping each callback would cost more than the recording itself.
     if (kind === 'timer' || kind === 'soon') this.record(kind, incarnation!.process.number)
     try {
       event.run()
@@ -227,7 +230,7 @@ export class Simulation {
     return incarnation === undefined || incarnation.process.usesPromises
   }
 
-  // The methods below serve the simulation's clocks, disks and network.
+  // The methods below are called by the simulation's clocks, disks and network.
 
   schedule(
     kind: EventKind,
@@ -246,7 +249,7 @@ export class Simulation {
     )
   }
 
-  /** Queues a deferred event for the current time. */
+  /** Queues an event that was deferred while its process was paused, to run at the current time. */
   reschedule(event: SimulationEvent): void {
     event.timeUs = this.#nowUs
     event.sequence = this.#sequence++

@@ -20,7 +20,7 @@ const FIRST_MILESTONE = eventKinds.indexOf('start')
 export interface TracedEvent {
   readonly timeUs: number
   readonly kind: EventKind
-  /** The number of the process in which it ran, or -1 for the simulation itself. */
+  /** The number of the process in which the event ran, or -1 for the simulation itself. */
   readonly process: number
   /** The process that a message came from, -1 for none. */
   readonly from: number
@@ -29,12 +29,16 @@ export interface TracedEvent {
   readonly detail: unknown
 }
 
-/** How many milestones are kept for the diagram. They are rare events that explain much later behaviour. */
+/**
+ * How many milestones are kept for a failure's diagram. Milestones are rare events, such as starts, crashes and pauses,
+ * that explain much later behaviour.
+ */
 const MILESTONES_MAX = 24
 
 /**
- * A running hash of all events, and the most recent events for a diagram. The hash is cheap, not cryptographic: two
- * lanes of multiply and rotate. Details are kept as references, and formatted only after a failure.
+ * Keeps a running hash of all simulation events, and the most recent events for a failure's diagram. The hash is cheap,
+ * not cryptographic: two 32-bit words updated by multiply and rotate. Event details are kept as references, and
+ * formatted only after a failure.
  */
 export class Trace {
   readonly #capacity: number
@@ -64,7 +68,7 @@ export class Trace {
     return this.#count
   }
 
-  /** 16 hexadecimal digits: equal for equal histories. */
+  /** The hash of all events so far, as 16 hexadecimal digits. Equal event sequences have equal hashes. */
   get hash(): string {
     const hex = (value: number): string => (value >>> 0).toString(16).padStart(8, '0')
     return hex(this.#left) + hex(this.#right)
@@ -80,7 +84,7 @@ export class Trace {
     detail: unknown,
   ): void {
     const number = eventKinds.indexOf(kind)
-    // `soon` events add nothing to the diagram that the surrounding messages do not show.
+    // Leave `soon` events out of the diagram, because they show nothing that the surrounding messages do not.
     if (kind !== 'soon') this.#keep(timeUs, number, process, from, sizeBytes, detail)
     if (number >= FIRST_MILESTONE) {
       this.#milestones.push({ timeUs, kind, process, from, sizeBytes, detail })
@@ -114,7 +118,7 @@ export class Trace {
     this.#right = (((b << 17) | (b >>> 15)) + a) | 0
   }
 
-  /** The recent milestones that are no longer in `last`, oldest first. */
+  /** Returns the milestones (starts, crashes, pauses and the like) that precede the events of `last`, oldest first. */
   milestones(): readonly TracedEvent[] {
     const oldest = this.last()[0]
     return oldest === undefined ? [] : this.#milestones.filter(({ timeUs }) => timeUs < oldest.timeUs)

@@ -7,10 +7,15 @@ import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 const POLL_MS = 5_000
 /** A condition must last this long before it is reported, which excludes elections and restarts. */
 const DURATION_MS_MIN = 15_000
-/** After counting dead letters, wait this many times as long as the count took. */
+/**
+ * After counting dead letters, the next count waits this many times as long as the last one took, to limit the load.
+ */
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 60_000
-/** A count whose reads fail finds nothing, so it is repeated after this time even if the log has not advanced. */
+/**
+ * Dead letters are counted again after this time even if the Raft log has not advanced, because the previous count may
+ * have found nothing only because its reads failed.
+ */
 const RECOUNT_MS = 300_000
 
 export type WatchedStatus = Pick<
@@ -41,7 +46,7 @@ export class NodeAlerts {
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead-letter count of each queue and consumer group at the last poll. */
   #deadLetters: ReadonlyMap<string, number> = new Map()
-  /** The applied index and the time of that poll, and the earliest time of the next one. */
+  /** The Raft applied index and the time of the last dead-letter count, and the earliest time for the next count. */
   #counted = { index: -1, atMs: 0, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -124,7 +129,7 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
   if (status.copies_differ) {
     add('replicas have diverged, and no majority agrees: back up each node', 'the replicas agree again', 0)
   }
-  // Every node sees the same member missing, so only the leader reports it.
+  // Only the leader alerts about an unreachable member, because otherwise every node would send the same alert.
   const afterMs = status.state === 'leader' ? DURATION_MS_MIN : Number.POSITIVE_INFINITY
   for (const node of status.unreachable)
     add(`node ${node} is unreachable`, `node ${node} is no longer missing`, afterMs)

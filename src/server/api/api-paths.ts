@@ -12,7 +12,7 @@ const idempotencyKey = header('Idempotency-Key', 'A request with the same key is
   maxLength: limits.idempotencyKeyCharactersMax,
 })
 
-/** The routes of the blocks, as paths of the OpenAPI document. */
+/** Converts the API routes for queues, topics and other building blocks to paths of the OpenAPI document. */
 export function apiPaths(): Paths {
   const paths: Record<string, Paths[string]> = {}
   for (const route of apiRoutes) {

@@ -15,7 +15,7 @@ import { apiRoutes } from './routes.ts'
 export interface ApiHost {
   /** Returns the client that serves this request with the caller's permissions, or throws `forbidden`. */
   dureFor(route: Route, c: Context): Dure | Promise<Dure>
-  /** Returns a client that can read every row, if the caller's own may not. */
+  /** Returns a client that can read every row, for the server's own checks when the caller's client is restricted. */
   overview?(): Dure
   /** Creates the middleware that authorizes and audits a route. It runs before the body is read. */
   guard?(route: Route): MiddlewareHandler | undefined
@@ -35,11 +35,14 @@ interface Served {
   longPolls: number
 }
 
-/** Creates the router for the routes of the blocks. The host converts errors with `toProblem`. */
+/**
+ * Creates the HTTP router for queues, topics and the other building blocks. The server that mounts it must convert
+ * thrown errors to responses with `toProblem`.
+ */
 export function apiRouter(host: ApiHost): Hono {
   const router = new Hono()
   const served: Served = { host, longPolls: 0 }
-  // Every request in flight listens to this signal.
+  // Remove the listener limit, because every request in flight listens to this signal.
   if (host.stopping !== undefined) setMaxListeners(0, host.stopping)
   const methodsByPath = new Map<string, string[]>()
   for (const route of apiRoutes) {
@@ -74,7 +77,7 @@ async function serve(c: Context, served: Served, route: Route, querySchema: z.Zo
     throw new DureError('overloaded', message, { retryable: true })
   }
   if (isLongPoll) served.longPolls++
-  // `AbortSignal.any` would keep every request's signal alive for as long as the server runs.
+  // Combine the signals by hand: `AbortSignal.any` would keep every request's signal alive as long as the server runs.
   const ended = new AbortController()
   const sources = [c.req.raw.signal, ...(host.stopping === undefined ? [] : [host.stopping])]
   const abort = (): void => ended.abort(sources.find(({ aborted }) => aborted)?.reason)
@@ -97,7 +100,8 @@ async function serve(c: Context, served: Served, route: Route, querySchema: z.Zo
     )
   } catch (error) {
     if (error instanceof NotFound) return respondNotFound(c, error.message)
-    // The reason tells the client that it can retry on another server.
+    // If the request was aborted because the server is stopping, throw the stop reason instead. It tells the client
+    // that it can retry on another server.
     const isAborted = error instanceof DureError && error.code === 'aborted' && error.outcome === 'failed'
     throw isAborted && host.stopping?.aborted ? host.stopping.reason : error
   } finally {

@@ -73,7 +73,10 @@ const commitResult = z.object({
 const keyspaceOf = (dure: Dure, name: string): Keyspace<Uint8Array> =>
   dure.keyspace(name, { codec: bytesCodec })
 
-/** The transaction commits only if the keys that it has read are unchanged. */
+/**
+ * Checks that a key still has the version that the request expects, or throws `comparison-failed`. The key is read in
+ * the transaction, so the transaction commits only if the key stays unchanged.
+ */
 async function compare(
   dure: Dure,
   tx: Tx,

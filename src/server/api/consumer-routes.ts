@@ -67,7 +67,10 @@ const results = z.object({
     .meta({ description: 'In the order of the request.' }),
 })
 
-/** Applies an action to each delivery, which succeeds or fails on its own. A missing role fails the whole request. */
+/**
+ * Applies an action to each delivered event, which succeeds or fails on its own. A permission error fails the whole
+ * request.
+ */
 async function forEach<Item extends { readonly receipt: string }>(
   items: readonly Item[],
   apply: (item: Item) => Promise<void>,

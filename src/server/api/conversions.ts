@@ -12,7 +12,9 @@ type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
   : Name
 
-/** Renames the fields of a library object. Nested objects, which may be a user's data, are left as they are. */
+/**
+ * Converts the field names of an object to snake_case. Nested objects, which may be a user's data, are left unchanged.
+ */
 export const snakeCased = <Fields extends object>(
   fields: Fields,
 ): { -readonly [Name in keyof Fields as SnakeCase<Name>]: Fields[Name] } =>

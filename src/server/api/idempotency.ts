@@ -24,7 +24,10 @@ const digestOf = (value: unknown): string =>
 
 interface KeyedRequest {
   readonly idempotencyKey: string | undefined
-  /** Requests with different scopes do not share their keys. */
+  /**
+   * The namespace of the idempotency key, such as the operation and the user. Equal keys in different scopes are
+   * unrelated.
+   */
   readonly scope: readonly (string | undefined)[]
   readonly body: unknown
 }
@@ -36,8 +39,9 @@ interface Recorded<Result> {
 }
 
 /**
- * Runs a transaction at most once for each idempotency key, and refuses a different request under a used key. `transact`
- * passes its first argument to `dure.transact`, and returns `record(result)` from the function of the transaction.
+ * Runs a transaction at most once for each idempotency key, and refuses a different request that reuses a key. The
+ * `transact` callback must call `dure.transact` with `key` as its idempotency key, and the transaction's function must
+ * return `record(result)`.
  */
 export async function transactOnce<Result>(
   { idempotencyKey, scope, body }: KeyedRequest,

@@ -88,8 +88,8 @@ function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: Call
 }
 
 /**
- * Changes one job of a bulk request. Its error is reported for that job alone, so that it does not hide the
- * results of the others. A missing role fails the whole request.
+ * Changes one job of a bulk request. Its error is reported for that job alone, so that it does not hide the results of
+ * the others. A permission error fails the whole request.
  */
 async function changeOneOfMany(
   dure: Dure,

@@ -17,7 +17,7 @@ const params = z.strictObject({
   lock: lockName.meta({ description: 'The name of the lock, percent-encoded. At most 512 bytes.' }),
 })
 
-/** A lock that was acquired over HTTP, as `POST /v1/commit` names it. */
+/** The schema with which a `POST /v1/commit` request refers to a lock that was acquired over HTTP. */
 export const heldLock = z.strictObject({ lock: lockName, token })
 
 const contender = z.object({ by: z.string(), since_at_ms: z.number() })

@@ -10,7 +10,10 @@ export interface Operation {
   readonly params: Readonly<Record<string, string>>
 }
 
-/** Routes refuse unknown query parameters, so a caller cannot add one to mislead authorization. */
+/**
+ * Describes a request for authorization. Its query parameters can be included safely: routes refuse unknown ones, so a
+ * caller cannot add one to mislead authorization.
+ */
 export const operationOf = (id: string, access: Access, c: Context): Operation => ({
   id,
   access,
@@ -19,7 +22,10 @@ export const operationOf = (id: string, access: Access, c: Context): Operation =
 
 export const isChange = (access: Access): boolean => access === 'write' || access === 'operate'
 
-/** The fields of a body that say what an operator changed. Other fields can hold application data. */
+/**
+ * The request body fields that go into the audit log, because they say what an operator changed. Other fields can hold
+ * application data.
+ */
 const AUDITED_FIELDS = [
   'action',
   'state',
@@ -36,7 +42,7 @@ const AUDITED_FIELDS = [
 
 const bodies = new WeakMap<Context, unknown>()
 
-/** Keeps the validated body of a request for `detailsOf`. */
+/** Remembers the validated body of a request, so that `detailsOf` can add its fields to the audit record. */
 export const noteBody = (c: Context, body: unknown): void => void bodies.set(c, body)
 
 /** The fields of the request's body that belong in its audit record, such as the action and ids of a bulk change. */
@@ -45,7 +51,7 @@ export const detailsOf = (c: Context): Readonly<Record<string, unknown>> =>
 
 const users = new WeakMap<Context, string | undefined>()
 
-/** Keeps the name of the authorized user for `userOf`. */
+/** Remembers the name of the request's authorized user, which `userOf` returns. */
 export const noteUser = (c: Context, user: string | undefined): void => void users.set(c, user)
 
 export const userOf = (c: Context): string | undefined => users.get(c)

@@ -7,9 +7,9 @@ import { nameCursor, pageOf, pageQuery, queueParams } from './schemas.ts'
 const tag = 'queues'
 const pauseState = z.object({ paused: z.boolean() })
 
-/** The limits for counting rows, per queue and kind of row. */
+/** Limits the rows that are read to count a queue's jobs. The limit applies to each queue and each kind of row. */
 const counting = { limit: 10_000, pageSize: 1_000 }
-/** A page of queues ends once it has counted this many jobs. */
+/** A page of the queue list ends early once this many jobs have been counted for it. */
 const PAGE_JOBS_MAX = 30_000
 
 const queueSummary = z.object({

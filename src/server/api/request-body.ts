@@ -3,12 +3,14 @@ import { DureError } from '../../foundation/errors.ts'
 import { checkJsonDepth } from '../../foundation/json-depth.ts'
 
 /**
- * The maximum body size. It is twice the size of a commit, because JSON escapes can be longer than the bytes that they
- * stand for.
+ * The maximum size of a request body. It is twice the maximum size of a commit, because JSON escapes can be longer than
+ * the bytes that they stand for.
  */
 export const BODY_BYTES_MAX = 4 << 20
 
-/** Skips strings, and captures whole numbers of 16 digits or more. */
+/**
+ * Finds integers of 16 or more digits in JSON text. It also matches strings, so that digits inside them are skipped.
+ */
 const LONG_INTEGERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])(-?\d{16,})(?![\d.eE])/g
 
 /**
@@ -19,11 +21,12 @@ export async function readLimited(request: Request): Promise<Uint8Array | undefi
   const length = request.headers.has('transfer-encoding') ? null : request.headers.get('content-length')
   if (Number(length) > BODY_BYTES_MAX) return undefined
   try {
-    // The HTTP parser enforces a declared length, and reading at once is faster than a stream.
+    // With a declared length, read the whole body at once, which is faster than a stream. The HTTP parser enforces the
+    // length.
     if (length !== null) return new Uint8Array(await request.arrayBuffer())
     const chunks: Uint8Array[] = []
     let sizeBytes = 0
-    // Cancelling the stream would close the connection before the response is sent.
+    // `preventCancel` is needed because cancelling the stream would close the connection before the response is sent.
     for await (const chunk of request.body?.values({ preventCancel: true }) ?? []) {
       sizeBytes += chunk.length
       if (sizeBytes > BODY_BYTES_MAX) return undefined
@@ -56,7 +59,10 @@ export function parseBody(bytes: Uint8Array, contentType: string | undefined): u
   return body
 }
 
-/** Other languages have 64-bit integers, which `JSON.parse` would round without an error. */
+/**
+ * Refuses JSON with an integer that JavaScript cannot represent exactly. Clients in other languages can send 64-bit
+ * integers, which `JSON.parse` would round without an error.
+ */
 function refuseInexactIntegers(json: string): void {
   if (!/\d{16}/.test(json)) return
   for (const [, digits] of json.matchAll(LONG_INTEGERS)) {

@@ -21,7 +21,10 @@ export interface RouteRequest<Params, Query, Body> {
    * return data that it reads.
    */
   readonly overview: Dure
-  /** The user name that `authorize` returned. On a node, `dure` itself is already scoped to the user. */
+  /**
+   * The user name that the host application's `authorize` callback returned. On a cluster node, `dure` is already
+   * restricted to that user.
+   */
   readonly user: string | undefined
   readonly params: Params
   readonly query: Query
@@ -48,9 +51,9 @@ export interface Route<
   readonly description?: string
   readonly access: Access
   readonly params?: Params
-  /** Every route also accepts `timeout_ms`. */
+  /** The schema of the query parameters. Every route also accepts `timeout_ms`. */
   readonly query?: Query
-  /** A request without a body is validated as `{}`. */
+  /** The schema of the request body. A request without a body is validated as `{}`. */
   readonly body?: Body
   /**
    * Whether the route accepts `Idempotency-Key`. Other routes refuse the header, because ignoring it would

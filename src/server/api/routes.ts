@@ -11,7 +11,7 @@ import { scheduleRoutes } from './schedule-routes.ts'
 import { topicRoutes } from './topic-routes.ts'
 import { workerRoutes } from './worker-routes.ts'
 
-/** Every operation of the API of the blocks. */
+/** All routes of the HTTP API for queues, topics and the other building blocks. */
 export const apiRoutes: readonly Route[] = [
   ...queueRoutes,
   ...activityRoutes,

@@ -20,7 +20,7 @@ import {
 import { waitForEnd } from './wait-for-end.ts'
 
 const tag = 'sagas'
-/** The maximum number of runs that are counted for all sagas of one page together. */
+/** The maximum number of saga runs that are counted for one page of the saga list, across all its sagas. */
 const COUNTED_RUNS_MAX = 20_000
 const QUEUES_PER_SAGA_MAX = 20
 
@@ -232,8 +232,8 @@ export const sagaRoutes: readonly Route[] = [
     response: z.object({ sent: z.literal(true) }),
     async handle({ dure, user, params, body, call, idempotencyKey }) {
       const scope = ['signal', user, params.saga, params.id]
-      // A run's inbox forgets its idempotency keys when the run ends, so the transaction records the key as
-      // well.
+      // Record the idempotency key with the transaction too. The saga run deduplicates signals itself, but forgets
+      // their keys when it ends.
       await transactOnce<null>({ idempotencyKey, scope, body }, (key, record) =>
         dure.transact(
           (tx) => {

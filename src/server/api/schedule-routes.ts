@@ -11,9 +11,9 @@ import { NotFound, type Route, route } from './route.ts'
 import { changed, durationMs, errorDetails, identifier, pageOf, pageQuery, queueParams } from './schemas.ts'
 
 const tag = 'schedules'
-/** A page of all schedules ends after this many queues, even if they have none. */
+/** A page of the list of all schedules ends after scanning this many queues, even if they have no schedules. */
 const PAGE_QUEUES_MAX = 100
-/** The limit of `queue.schedules`, repeated for the OpenAPI document. */
+/** The maximum length of a schedule id. It repeats the limit in `queue.schedules`, for the OpenAPI document. */
 const ID_CHARACTERS_MAX = 100
 const RUNS_SHOWN = 10
 /**
@@ -150,7 +150,9 @@ async function readDetails(
   return detailsOf(queue, schedule)
 }
 
-/** The queue of a cursor, which may have more schedules, and then the queues after it. */
+/**
+ * Yields queue names for paging through schedules: `first`, which may have more schedules, then the queues after it.
+ */
 async function* queuesFrom(dure: Dure, first: string | undefined, call: CallOptions): AsyncGenerator<string> {
   if (first !== undefined) yield first
   yield* queueNames(dure.store, call, first)

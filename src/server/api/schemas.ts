@@ -2,7 +2,7 @@ import * as z from 'zod'
 import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 
-/** The name of a queue, topic or other block. */
+/** The schema for the name of a queue, topic or other building block. */
 export const resourceName = (description: string): z.ZodString =>
   z
     .string()
@@ -15,7 +15,7 @@ export const resourceName = (description: string): z.ZodString =>
 export const queueParams = z.strictObject({ queue: resourceName('The name of the queue.') })
 export const topicParams = z.strictObject({ topic: resourceName('The name of the topic.') })
 
-/** An id or an idempotency key. */
+/** The schema for an id or an idempotency key. */
 export const identifier = (
   description: string,
   charactersMax: number = limits.idempotencyKeyCharactersMax,
@@ -27,7 +27,7 @@ export const identifier = (
     .refine((id) => !id.includes('\0') && id.isWellFormed(), 'use valid Unicode without the character U+0000')
     .meta({ description })
 
-/** A whole number in a query. */
+/** The schema for an integer query parameter. */
 function queryNumber(minimum: number, maximum: number, description: string): z.ZodType<number, string> {
   const expected = `use a whole number from ${minimum} to ${maximum}`
   return z
@@ -56,7 +56,7 @@ export const pageQuery = z.strictObject({
   limit: queryNumber(1, 500, 'Maximum number of items (default 50).').default(50),
 })
 
-/** The cursor of a list that is sorted by the names of blocks. */
+/** The schema for the pagination cursor of a list that is sorted by name, such as the list of queues. */
 export const nameCursor = resourceName('The `next` value of the previous page.').optional()
 
 export const pageOf = <Item extends z.ZodType>(item: Item) =>
@@ -90,7 +90,10 @@ const errorFields = {
   code: z.string().optional(),
   stack: z.string().optional(),
 }
-/** Not recursive, because a schema that refers to itself cannot be inlined into the OpenAPI document. */
+/**
+ * The schema for an error's details. It is not recursive, because a schema that refers to itself cannot be inlined into
+ * the OpenAPI document.
+ */
 export const errorDetails = z
   .object({
     ...errorFields,

@@ -24,9 +24,9 @@ import {
 } from './schemas.ts'
 
 const tag = 'topics'
-/** The limits for counting, per consumer group. */
+/** The maximum numbers of dead letters and of events that are counted for each consumer group. */
 const counting = { deadLettersMax: 1_000, eventsMax: 1_000 }
-/** A page of topics ends once it has this many consumer groups. */
+/** A page of the topic list ends early once its topics have this many consumer groups in total. */
 const PAGE_GROUPS_MAX = 50
 
 const groupParams = topicParams.extend({ group: resourceName('The name of the consumer group.') })
@@ -101,7 +101,7 @@ export type TopicPage = z.output<typeof topicPage>
 export type TopicEvent = z.output<typeof topicEvent>
 export type DeadEvent = z.output<typeof deadEvent>
 
-/** A topic that publishes with the key of the request. */
+/** Returns a topic handle that publishes every event with the `key` given in the request, if there is one. */
 export const topicWithKey = (dure: Dure, name: string, key: string | undefined): Topic<unknown> =>
   dure.topic(name, key === undefined ? {} : { key: () => key })
 
@@ -114,7 +114,10 @@ export async function refuseExternalTopic(dure: Dure, topic: string, call: CallO
   )
 }
 
-/** A duplicate gets the cursor of the first event with its idempotency key. This checks whether that event differs. */
+/**
+ * Whether the event stored at `cursor` differs from the one in the request. Publishing with an idempotency key that was
+ * used before returns the cursor of the earlier event, so a difference means that the key was reused.
+ */
 async function isOtherEvent(
   dure: Dure,
   topic: string,
@@ -131,7 +134,8 @@ async function isOtherEvent(
       !isDeepStrictEqual(first.data, JSON.parse(JSON.stringify(data)))
     )
   } catch (cause) {
-    // The first event cannot be compared: it has been trimmed, or the server itself may publish but not read the topic.
+    // The stored event cannot be compared: retention has removed it, or the server may publish to the topic but not
+    // read it.
     if (hasCode(cause, 'compacted') || hasCode(cause, 'forbidden')) return false
     if (!(cause instanceof DureError)) throw cause
     const message = `the event was published unless its idempotency key was in use, which could not be checked: ${cause.message}`

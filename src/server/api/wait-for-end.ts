@@ -18,7 +18,7 @@ export async function waitForEnd(
   try {
     await handle.result({ waitMs, signal })
   } catch (error) {
-    // These error codes describe the state of the job or the saga, which the caller reads next.
+    // Ignore errors that only describe the state of the job or the saga, because the caller reads that state next.
     if (!(error instanceof DureError && STATE_CODES.includes(error.code))) throw error
   }
 }

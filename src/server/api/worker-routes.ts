@@ -25,7 +25,7 @@ const batchOf = <Shape extends z.ZodRawShape>(fields: Shape) =>
       .max(jobsMax),
   })
 
-/** A claimed job that a commit completes. */
+/** The schema with which a commit request names a claimed job to complete, and its result. */
 export const confirmedJob = queueParams.extend({ ...ticket, result })
 
 const results = z.object({

@@ -6,7 +6,8 @@ import type { Log } from '../log/log.ts'
 
 const WRITE_AFTER_MS = 500
 /**
- * Maximum refusals per minute that are recorded individually, so that a flood of bad requests cannot fill the store.
+ * The maximum number of refused requests per minute that get their own audit record, so that a flood of bad requests
+ * cannot fill the store.
  */
 const REFUSALS_MAX = 200
 const MINUTE_MS = 60_000
@@ -76,7 +77,7 @@ export class AuditLog {
         ],
       })
     } catch (error) {
-      // The records are still in the node's log.
+      // Only warn if the audit records cannot be stored, because they have already been written to the node's log.
       this.#log.warn('audit-not-stored', { notes: notes.length, error })
     }
     this.#isWriting = false

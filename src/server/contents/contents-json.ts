@@ -6,18 +6,18 @@ import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 
-/** The result of a test or an injected fault, for the dashboard of the affected cluster. */
+/** The outcome of a test run or of an injected fault, stored so that the affected cluster's dashboard can show it. */
 export interface VerdictRecord {
   readonly fromMs: number
   readonly toMs: number
-  /** The subject, such as `bank` or `order killed`. */
+  /** What was tested or injected, such as `bank` or `order killed`. */
   readonly what: string
   readonly verdict: 'good' | 'bad' | 'unknown'
 }
 
 /** The items that `/v1/contents` returns, by kind. Times are Unix milliseconds. */
 export interface Contents {
-  /** A keyspace with settings stores its keys outside the cluster's main log. */
+  /** `hasSettings` marks a keyspace with its own replication or sharding, whose keys are not in the main Raft log. */
   readonly keyspaces: { readonly name: string; readonly hasSettings?: true }
   readonly locks: LockContents
   readonly elections: LockContents
@@ -31,7 +31,7 @@ export interface Contents {
     /** When the oldest waiting job became ready to run. */
     readonly oldestAtMs?: number
     readonly isPaused: boolean
-    /** True if the counts are lower bounds, because the scan reached its row limit. */
+    /** True if this queue's counts are only lower bounds, because counting stopped at the limit of rows to read. */
     readonly isPart: boolean
   }
   readonly topics: {
@@ -59,11 +59,11 @@ export interface Contents {
     readonly state: string
     readonly startedAtMs: number
     readonly endedAtMs?: number
-    /** When it will next resume on a timer. */
+    /** When a timer will next resume the saga. */
     readonly dueAtMs?: number
     readonly waitsFor: readonly string[]
     readonly error?: string
-    /** The id of the trace that its steps belong to. */
+    /** The id of the trace that the saga's steps belong to. */
     readonly trace?: string
   }
   /** Keyspaces that were created with replication or sharding settings. */
@@ -74,9 +74,9 @@ export interface Contents {
   readonly services: {
     readonly name: string
     readonly processes: readonly { readonly url: string; readonly by: string; readonly since: number }[]
-    /** The callers' circuit breakers that are open or half-open. */
+    /** The open or half-open circuit breakers of the processes that call this service. */
     readonly breakers: readonly {
-      /** The breaker of a standalone resilience policy has neither a URL nor a route. */
+      /** The URL and route that the breaker protects. Both are undefined for a standalone resilience policy. */
       readonly url: string | undefined
       readonly route: string | undefined
       readonly state: BreakerState
@@ -104,7 +104,7 @@ export interface Contents {
   /** The dead letters of the requested queue or consumer group. */
   readonly letters: {
     readonly name: string
-    /** The key to display. */
+    /** The label to display: a job's id, or an event's key. */
     readonly key: string
     readonly attempts: number
     readonly error: string

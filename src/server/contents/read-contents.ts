@@ -15,7 +15,10 @@ import { readAudit, readPlacements, readServices, readUsers, readVerdicts } from
 
 export interface ContentsQuery<Kind extends ContentsKind> {
   readonly kind: Kind
-  /** For `letters`, the queue or consumer group. For `steps`, the saga's name and id. */
+  /**
+   * What to list: for the kind `letters`, the queue or consumer group whose dead letters are read. For the kind
+   * `steps`, the saga's name and id.
+   */
   readonly name?: string | undefined
   /** Returns the items after the one with this name. */
   readonly after?: string | undefined
@@ -26,18 +29,24 @@ export interface ContentsQuery<Kind extends ContentsKind> {
 
 const PAGE_SIZE = 100
 /**
- * Row limits for one queue or consumer group, and for all lock waiters. They are low because an open dashboard
- * repeats the scan.
+ * The maximum rows read for one queue or consumer group, and for the waiters of all locks. They are low because an open
+ * dashboard repeats these reads on every poll.
  */
 const ROWS_MAX = 500
 const LOCK_ROWS_MAX = 5_000
-/** Enough rows for a page of short queues. The node reads a whole page, including rows that are not used. */
+/**
+ * The page size for range reads of queue rows. It is enough to list a page of short queues, but small, because the node
+ * reads a whole page even if only a few of its rows are used.
+ */
 const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
 /** Eventual reads, so that a node without a leader still shows its data. */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
-/** An item whose name is known. The rest is loaded only if it is on the requested page. */
+/**
+ * A list item of which only the name has been read. `load` reads the rest, and is called only if the item is on the
+ * requested page.
+ */
 interface LazyItem<Item> {
   readonly name: string
   readonly load: () => Item | Promise<Item>
@@ -51,7 +60,7 @@ type Readers = {
   ) => AsyncIterable<LazyItem<Contents[Kind]>>
 }
 
-/** Reads one page (100 items by default) of one kind of content, ordered by name. */
+/** Reads one page (100 items by default) of one dashboard list, such as queues or locks, ordered by name. */
 export async function readContents<Kind extends ContentsKind>(
   store: KeyValueStore,
   { kind, name = '', after, to, limit = PAGE_SIZE }: ContentsQuery<Kind>,
@@ -70,12 +79,13 @@ export async function readContents<Kind extends ContentsKind>(
   return { items: await Promise.all(page.map(({ load }) => load())), hasMore }
 }
 
-/** Kinds whose reader seeks directly to `after`. Other readers start at the first item. */
+/** The lists whose reader starts directly at the `after` cursor. The other readers start at the first item. */
 const seekingKinds: ReadonlySet<ContentsKind> = new Set(['queues'])
 
 const readers: Readers = {
   async *keyspaces(store) {
-    // Keyspaces with settings store their keys separately, so the key scan below would miss them.
+    // List keyspaces with replication or sharding settings separately. Their keys are not in the main store, so
+    // `keyspacesWithKeys` would miss them.
     const made = new Set<string>()
     for await (const { name } of readPlacements(store, READING)) made.add(name)
     for await (const name of keyspacesWithKeys(store, READING)) {
@@ -135,7 +145,7 @@ const readers: Readers = {
     for (const step of saga?.steps ?? []) yield { name: step.name, load: () => step }
   },
   async *letters(store, of) {
-    // A name with a slash identifies a saga.
+    // A name with a slash identifies a saga, not a queue or consumer group, so there are no dead letters to list.
     if (of === '' || of.includes('/')) return
     for await (const { id: name, attempts, error, failedAtMs, data, ...letter } of findDeadLetters(
       store,
@@ -153,7 +163,7 @@ const readers: Readers = {
   },
 }
 
-/** Adapts items that are read together with their names. */
+/** Wraps items that have already been read in full as `LazyItem`s. */
 async function* alreadyLoaded<Item extends { readonly name: string }>(
   items: AsyncIterable<Item>,
 ): AsyncGenerator<LazyItem<Item>> {

@@ -8,7 +8,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Contents } from './contents-json.ts'
 import { readVerdict, VERDICTS } from './verdict-rows.ts'
 
-/** Yields the newest records first. */
+/** Yields the audit records, newest first. */
 export async function* readAudit(
   store: KeyValueStore,
   options: ReadOptions,

@@ -4,14 +4,14 @@ import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-s
 import type { VerdictRecord } from './contents-json.ts'
 
 export const VERDICTS = '+verdict\0'
-/** How long a verdict is kept, which is longer than the history that a node's timeline keeps. */
+/** How long a test result is kept in the store. This is longer than the history that a node's timeline keeps. */
 const RETENTION_MS = 60 * 60_000
 const TIMEOUT_MS = 2_000
 const TIME_DIGITS = 15
 
 /**
- * Stores a verdict under a key that sorts by start time. Store errors are ignored, because the verdict has already
- * been printed.
+ * Stores the result of a test or an injected fault, under a key that sorts by start time. Store errors are ignored,
+ * because the result has already been printed.
  */
 export async function recordVerdict(store: KeyValueStore, note: VerdictRecord): Promise<void> {
   const at = String(note.fromMs).padStart(TIME_DIGITS, '0')

@@ -8,15 +8,15 @@ export interface FaultControl {
   readonly deafTo: readonly number[]
   /** Members to which outgoing messages are dropped. */
   readonly muteTo: readonly number[]
-  /** Disturbances applied to messages to other members. */
+  /** The loss, duplication, reordering and delay injected into messages to other members. */
   readonly peers: PeerDisturbance
   /** Delay added to every outgoing message, including those to clients. */
   readonly delayMs: number
-  /** Delay added to each sync of the log's disk. */
+  /** Delay added to each sync of the disk that holds the Raft log. */
   readonly diskStallMs: number
   /** Blocks exactly these nodes, replacing the previous list. */
   block(nodeIds: readonly number[]): void
-  /** Like `block`, this and the following methods replace their previous setting. */
+  /** Drops incoming messages from these nodes. This and the following methods replace their previous setting. */
   deafen(nodeIds: readonly number[]): void
   mute(nodeIds: readonly number[]): void
   disturbPeers(disturbance: PeerDisturbance): void

@@ -41,7 +41,7 @@ export function createApplication(
     metrics.begin()
     // Caches may store a response, but must revalidate it on every use.
     if (c.req.method === 'GET' || c.req.method === 'HEAD') c.header('cache-control', 'no-cache')
-    // By the time this returns, `onError` has converted any error to a response.
+    // `next` does not throw: by the time it returns, the `onError` handler has converted any error to a response.
     await next()
     const tookMs = performance.now() - beganMs
     const route = routeOf(c.req.path)
@@ -57,7 +57,8 @@ export function createApplication(
   application.use(refuseCrossSiteRequests(dependencies.hostNames))
   if (refusal !== undefined) application.use(requireRole(refusal))
   application.use((c, next) => {
-    // A user's store requests are audited by the store itself, together with their outcome.
+    // Do not audit a restricted user's request here if it goes through the store, which audits it together with its
+    // outcome.
     const isNotedThere = refusal !== undefined && isForUsers(c.req.path)
     if (isAdminRequest(c.req.method, c.req.path) && !isNotedThere)
       dependencies.noted?.(`${c.req.method} ${c.req.path}`)

@@ -23,11 +23,14 @@ export class AuthenticatingApplication {
   readonly #metrics = new HttpMetrics()
   readonly #forAll: Hono<NodeEnv>
   readonly #clients: NodeClients
-  /** By name and credential, because one user can connect with both a certificate and a token. */
+  /**
+   * The routes of each restricted user, keyed by name and credential, because one user can connect with both a
+   * certificate and a token.
+   */
   readonly #users = new Map<string, UserRoutes>()
   /**
-   * Cached per connection, because parsing a certificate takes longer than most requests and a connection's
-   * certificate never changes.
+   * The caller's identity for requests without a token. It is cached per connection, because parsing a certificate
+   * takes longer than most requests and a connection's certificate never changes.
    */
   readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof identifyCaller>>()
 
@@ -69,13 +72,13 @@ export class AuthenticatingApplication {
     return Response.json(problem, { status, headers: { ...headers, connection: 'close' } })
   }
 
-  /** Returns a string with the reason if the caller is not a valid user. */
+  /** Returns the caller's routes, creating them on first use. If the caller is not a valid user, returns the reason. */
   #routesFor(caller: Caller): UserRoutes | string {
     const key = `${caller.name} ${caller.fingerprint ?? ''}`
     const found = this.#users.get(key)
     if (found?.isKnown()) return found
     const user = this.#serveUser(caller)
-    // Cache only existing users, because anyone can invent a token.
+    // Do not cache the result for an invalid user, because anyone could fill the cache with invented tokens.
     if (typeof user === 'string') return user
     this.#forgetUnknownUsers()
     const dependencies = { ...this.#served, overview: this.#served.store, ...user }
@@ -94,7 +97,7 @@ export class AuthenticatingApplication {
     for (const [key, { store, isKnown }] of this.#users) {
       if (isKnown()) continue
       this.#users.delete(key)
-      // The store refuses all requests of such a user, so there is nothing to wait for.
+      // Close the client with no grace period: the store already refuses all requests of a user who is no longer valid.
       void this.#clients.release(store, 0)
     }
   }
@@ -103,8 +106,8 @@ export class AuthenticatingApplication {
 const AUTHORIZATION = /^(Bearer|Basic) +(\S+) *$/i
 
 /**
- * Extracts the token. Browsers send it as the Basic password or user name. Other passwords and schemes are meant for
- * a proxy.
+ * Extracts the access token from the `Authorization` header. Browsers send it as the password or user name of Basic
+ * authentication. Other passwords and schemes are ignored, because they are meant for a proxy.
  */
 function parseToken(request: Request): string | undefined {
   const [, scheme, shown] = AUTHORIZATION.exec(request.headers.get('authorization') ?? '') ?? []

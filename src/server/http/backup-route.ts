@@ -13,9 +13,9 @@ const TIMEOUT_MS = 5_000
 const defaultRateFloor: BackupRateFloor = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 
 /**
- * `/v1/backup`: streams everything that was acknowledged before the request as one file
- * (`cluster/storage/snapshot/backup-format.ts`), with backpressure from the connection. An incomplete stream has no
- * trailer.
+ * `/v1/backup`: streams all writes that were acknowledged before the request as one file
+ * (`cluster/storage/snapshot/backup-format.ts`), with backpressure from the connection. An incomplete backup can be
+ * recognized by its missing trailer.
  */
 export function backupRoute({
   node,
@@ -25,7 +25,7 @@ export function backupRoute({
   const routes = new Hono<NodeEnv>()
 
   routes.get(PATH, async (c) => {
-    // A HEAD response has no body, so nothing would read or close the snapshot.
+    // Refuse HEAD: its response has no body, so nothing would read or close the backup's snapshot.
     if (c.req.method === 'HEAD') return respondMethodNotAllowed(c, 'GET')
     const { timeout_ms: timeoutMs = TIMEOUT_MS, allow_incomplete } = parse(
       backupQuery,
@@ -51,7 +51,7 @@ export function backupRoute({
   return routes
 }
 
-/** Reads each chunk on demand, and releases the snapshot however the stream ends. */
+/** Streams a backup. Each chunk is read on demand, and the snapshot is released however the stream ends. */
 function toReadableStream(
   source: BackupSource,
   pace: BackupRateFloor,

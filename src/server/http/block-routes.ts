@@ -5,8 +5,9 @@ import type { RouteDependencies } from './environment.ts'
 import type { NodeClients } from './node-clients.ts'
 
 /**
- * The API of the blocks on a node. A user's requests run on that user's store, which enforces its roles and rate
- * limits. The only exception is the viewer role, which has no key permissions but may use every `view` route.
+ * Serves the HTTP API for queues, topics and the other building blocks on a node. A user's requests run on a store that
+ * enforces that user's roles and rate limits. The only exception is the viewer role, which has no key permissions but
+ * may use every `view` route.
  */
 export function blockRoutes(dependencies: RouteDependencies, clients: NodeClients): Hono {
   const { store, overview = store, isViewer, refusal, noted, stopping } = dependencies
@@ -15,7 +16,8 @@ export function blockRoutes(dependencies: RouteDependencies, clients: NodeClient
     overview: () => clients.of(overview),
     dureFor({ access }) {
       if (access !== 'view' || isViewer?.() !== true) return clients.of(store)
-      // This counts the request against the user's rate limit, which the node's own store would not do.
+      // Call `refusal` to count the request against the user's rate limit, because the unrestricted `overview` store
+      // would not count it.
       const reason = refusal?.('view')
       if (reason !== undefined) throw reason
       return clients.of(overview)
@@ -25,7 +27,7 @@ export function blockRoutes(dependencies: RouteDependencies, clients: NodeClient
       return async (c, next) => {
         const operation = operationOf(operationId, access, c)
         await next()
-        // After a 4xx nothing has changed, and the store itself audits a refusal.
+        // Write no audit record for a 4xx response: nothing has changed, and the store itself audits refused requests.
         const { status } = c.res
         if (status >= 400 && status < 500) return
         noted(`${describeChange(operation, detailsOf(c))}${status >= 500 ? ` (status ${status})` : ''}`)

@@ -7,7 +7,8 @@ export async function readBody(c: Context<NodeEnv>): Promise<Uint8Array> {
   try {
     return new Uint8Array(await c.req.arrayBuffer())
   } catch (cause) {
-    // Exceeding the size limit also throws here. The middleware that set the limit responds to that.
+    // Rethrow unless the client disconnected. The error may be from the body size limit, whose middleware responds to
+    // it.
     if (!c.env.incoming.destroyed || c.env.incoming.complete) throw cause
     throw new DureError('aborted', 'the request ended before its body was complete: nothing was done', {
       cause,

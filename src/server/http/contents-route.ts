@@ -47,17 +47,17 @@ export const contentsQuery = z.strictObject({
 })
 
 /**
- * Kinds that are read with the user's own permissions. The viewer role shows a store's contents, but not its users or
- * audit log.
+ * The lists that are read with the user's own permissions instead of the node's. The viewer role may see a store's
+ * contents, but not its users or audit log.
  */
 const ownKinds: readonly ContentsKind[] = ['users', 'audit']
 
-/** How long viewers share one response. It is shorter than the dashboard's polling interval. */
+/** How long a response is cached and shared between viewers. It is shorter than the dashboard's polling interval. */
 const SHARED_MS = 2_000
 
 /**
- * `/v1/contents`: the state of the blocks in the store, for the dashboard. Concurrent viewers share one read, and an
- * ETag avoids resending an unchanged response.
+ * `/v1/contents`: lists the queues, locks, sagas and other contents of the store, for the dashboard. Concurrent viewers
+ * share one read, and an ETag avoids resending an unchanged response.
  */
 export function contentsRoute({
   store,

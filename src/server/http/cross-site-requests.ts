@@ -43,11 +43,11 @@ function refusalReason(c: Context<NodeEnv>, ours: ReadonlySet<string>): string |
 }
 
 /**
- * The check for routes that are mounted in an application, whose host names are unknown and whose users may have a
- * session cookie. Returns why a request is refused, or undefined.
+ * Checks for cross-site request forgery on routes that are mounted in an application, whose host names are unknown and
+ * whose users may have a session cookie. Returns why the request is refused, or undefined if it is allowed.
  *
  * A proxy may replace `Host`, so `Sec-Fetch-Site` decides if it is present. Browsers omit it on plain HTTP, but still
- * send `Origin` with every change.
+ * send `Origin` with every state-changing request.
  */
 export function crossSiteRefusal(c: Context, origins: readonly string[]): string | undefined {
   const site = c.req.header('sec-fetch-site')
@@ -62,7 +62,10 @@ export function crossSiteRefusal(c: Context, origins: readonly string[]): string
   return `the request comes from a page of ${JSON.stringify(origin)}, but is for the host ${JSON.stringify(host)}: if a proxy replaces the Host header, add the page's origin to the origins of adminApp`
 }
 
-/** A navigation is safe: the user sees the response, but the linking page does not. */
+/**
+ * Whether the request is a browser navigation. That is safe even from another site: the user sees the response, but the
+ * linking page does not.
+ */
 const followsLink = (c: Context): boolean =>
   (c.req.method === 'GET' || c.req.method === 'HEAD') && c.req.header('sec-fetch-mode') === 'navigate'
 
@@ -73,7 +76,10 @@ const nameOf = (host: string): string =>
     .replace(/^\[(.*)\]$/, '$1')
     .replace(/\.$/, '')
 
-/** Every browser resolves `localhost` and its subdomains to this machine (RFC 6761, 6.3). */
+/**
+ * Whether a `Host` name is allowed: an IP address, a configured name, or `localhost` and its subdomains, which every
+ * browser resolves to this machine (RFC 6761, 6.3).
+ */
 const isOurs = (name: string, ours: ReadonlySet<string>): boolean =>
   isIP(name) !== 0 || name === 'localhost' || name.endsWith('.localhost') || ours.has(name)
 

@@ -18,13 +18,13 @@ import type { TimelineJson } from '../timeline/timeline-json.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
 
 /**
- * The minimum speed at which a client must read a backup. An open snapshot prevents the reuse of pages, so the table
- * grows meanwhile.
+ * The minimum speed at which a client must download a backup. The download holds a snapshot open, which prevents the
+ * reuse of freed storage pages, so the data file grows meanwhile.
  */
 export interface BackupRateFloor {
-  /** The time that every reader gets. */
+  /** The time that every download is allowed, whatever its size. */
   readonly graceMs: number
-  /** The reader gets one more second for each this many bytes sent. */
+  /** The download is allowed one more second each time this many bytes have been sent. */
   readonly bytesPerSecondMin: number
 }
 
@@ -34,7 +34,7 @@ export interface ServedNode {
   metrics(): readonly Metric[]
   openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
   timeline(range: TimelineRange): TimelineJson
-  /** Resolves when the timeline changes. Without it, the timeline is not served as a stream. */
+  /** Resolves when the node's timeline has new data. Without this method, `/v1/timeline` is not served as a stream. */
   timelineChanged?(): Promise<void>
 }
 
@@ -45,7 +45,7 @@ export type ServedMembers = Pick<MembersClient, 'add' | 'keyspace' | 'promote' |
 
 /** The dependencies of the routes of a restricted user. */
 export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'leases' | 'members'> {
-  /** False once the user is removed or its token is renewed. */
+  /** Whether the user's credential is still valid. False once the user is removed or its token is renewed. */
   isKnown(): boolean
   /**
    * The error if the user may not perform a cluster operation, such as monitoring or backup. Undefined if it is
@@ -54,7 +54,7 @@ export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'lea
   refusal(operation: ClusterOperation): DureError | undefined
   /** Whether the user has the viewer role. Unlike `refusal`, it is neither rate-limited nor audited. */
   isViewer(): boolean
-  /** The error if this connection exceeds the user's limit, otherwise undefined. Checked on every request. */
+  /** Returns an error if this connection exceeds the user's connection limit. Checked on every request. */
   refusalToConnect(connection: Socket): DureError | undefined
   /** Records an administrative action of the user in the audit log. */
   noted(what: string): void
@@ -69,19 +69,25 @@ export interface RouteDependencies {
   readonly store: KeyValueStore
   readonly leases: ServedLeases
   readonly members: ServedMembers
-  /** An unrestricted store for metrics and contents, if `store` is a user's: the viewer role covers all data. */
+  /**
+   * An unrestricted store for metrics and dashboard lists, set if `store` is restricted to a user. It is needed because
+   * the viewer role may monitor all data.
+   */
   readonly overview?: KeyValueStore
-  /** Undefined on a node that was not started with `--allow-faults`. */
+  /** Controls fault injection. Undefined on a node that was not started with `--allow-faults`. */
   readonly faults: FaultControl | undefined
   /** Records an administrative action in the audit log. */
   readonly noted?: (what: string) => void
   /** Authorizes the operations that do not go through the store. Absent if all are allowed. */
   readonly refusal?: (operation: ClusterOperation) => DureError | undefined
-  /** False once the user is removed or its token is renewed. Absent for callers with full access. */
+  /**
+   * Whether the user's credential is still valid: false once the user is removed or its token is renewed. Absent for
+   * callers with full access.
+   */
   readonly isKnown?: () => boolean
   /** Whether the user has the viewer role. Absent for callers with full access. */
   readonly isViewer?: () => boolean
-  /** Shared by all users, because one trace can span the applications of several. */
+  /** Receives and stores spans. It is shared by all users, because one trace can cross the applications of several. */
   readonly traces: TraceIntake
   readonly log: Log
   /** The certificate for this node's requests to other members. */

@@ -13,7 +13,7 @@ export interface EventStreamOptions {
 const KEEP_ALIVE_INTERVAL_MS = 15_000
 /** Changes that are already available are sent together, up to this size. */
 const CHUNK_CHARACTERS_MAX = 64 << 10
-/** How long a browser waits before it reconnects. */
+/** How long a browser is told to wait before it reconnects to the event stream. */
 const RETRY_MS = 1_000
 
 const encoder = new TextEncoder()
@@ -25,8 +25,8 @@ export const isEventSource = ({ headers }: Request): boolean =>
   headers.get('accept')?.includes('text/event-stream') === true
 
 /**
- * The body for a watch that could not start. A browser's `EventSource` reconnects after this, but never after a
- * status other than 200.
+ * The event stream body for a watch that could not start: a retry interval and an error event. A browser's
+ * `EventSource` reconnects after this, whereas it never reconnects after a status other than 200.
  */
 export const retryEvent = (error: unknown): string => `retry: ${RETRY_MS}\n\n${errorEvent(error)}`
 
@@ -65,7 +65,9 @@ export class EventStream {
     controller.close()
   }
 
-  /** Returns changes or a keep-alive comment, and undefined at the end. */
+  /**
+   * Returns the next text to send, either change events or a keep-alive comment, or undefined when the watch has ended.
+   */
   async #take(): Promise<string | undefined> {
     const first = await this.#nextOrKeepAlive()
     if (first === undefined) return `: alive\n${this.#cursorEvent()}\n`
@@ -79,7 +81,10 @@ export class EventStream {
     return text
   }
 
-  /** Returns undefined if the keep-alive interval passes first. The next call then awaits the same pending change. */
+  /**
+   * Waits for the watch's next change. Returns undefined if the keep-alive interval passes first; the next call then
+   * awaits the same pending change.
+   */
   async #nextOrKeepAlive(): Promise<IteratorResult<Change, unknown> | undefined> {
     this.#next ??= this.#changes.next()
     let timer: NodeJS.Timeout | undefined
@@ -113,7 +118,7 @@ export class EventStream {
     try {
       return await next
     } catch {
-      // The next chunk reports the error.
+      // Keep the rejected promise, so that the error is reported in the next chunk, after the changes collected so far.
       this.#next = next
       return undefined
     }

@@ -21,7 +21,7 @@ export class ExcessConnections {
 
   constructor(server: Server, { clients, others }: ConnectionLimits, port: 'http' | 'traces', log: Log) {
     server.maxConnections = clients + others
-    // With TLS, requests refer to the TLS socket rather than the TCP socket.
+    // With TLS, count `secureConnection` events, because requests refer to the TLS socket rather than the TCP socket.
     server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
       this.#open++
       socket.once('close', () => this.#open--)

@@ -5,7 +5,10 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { blockLogger } from '../log/block-logger.ts'
 import type { Log } from '../log/log.ts'
 
-/** The clients that serve the API of the blocks on a node: one for the node's own store, and one per user's store. */
+/**
+ * The `Dure` clients with which a node serves the HTTP API for queues, topics and the other building blocks: one for
+ * the node's own store, and one for each restricted user's store.
+ */
 export class NodeClients {
   readonly #log: Log
   readonly #nodeStore: KeyValueStore
@@ -16,7 +19,7 @@ export class NodeClients {
     this.#log = log
   }
 
-  /** Creates the client on first use. */
+  /** Returns the client for a store, creating it on first use. */
   of(store: KeyValueStore): Dure {
     const dure = this.#clients.get(store) ?? new Dure(store, undefined, { logger: blockLogger(this.#log) })
     this.#clients.set(store, dure)

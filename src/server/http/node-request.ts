@@ -5,7 +5,7 @@ import { isLoopback } from '../process/node-arguments.ts'
 
 export interface NodeRequest {
   readonly node: number
-  /** The HTTP address, as `host:port`. */
+  /** The HTTP address of the node to call, as `host:port`. */
   readonly http: string
   readonly path: string
   readonly method?: 'GET' | 'HEAD' | 'POST'
@@ -23,7 +23,7 @@ export interface NodeResponse {
   readonly body: string
 }
 
-/** The connection was accepted but no response came, which is typical of a paused process. */
+/** Thrown when a node accepted the connection but sent no response, which is typical of a paused process. */
 export class Stalled extends Error {}
 
 /** Sends one request to the HTTP port of a member. */

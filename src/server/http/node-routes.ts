@@ -11,7 +11,7 @@ import { traceMetrics } from '../metrics/trace-metrics.ts'
 import { twoPhaseMetrics } from '../metrics/two-phase-metrics.ts'
 import type { NodeEnv, RouteDependencies } from './environment.ts'
 
-/** A node that has more committed entries than this left to apply is still catching up, and is not ready. */
+/** `/readyz` reports a node as not ready while it has more than this many committed log entries left to apply. */
 const READY_LAG_MAX = 1_000
 
 /** Monitoring routes: `/status`, `/healthz`, `/readyz`, `/metrics`, `/v1/cluster`. */

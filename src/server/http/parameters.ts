@@ -15,7 +15,8 @@ const wholeNumber = (min: number, max: number) =>
     .transform(Number)
     .refine((value) => value >= min && value <= max, `use a whole number from ${min} to ${max}`)
 
-// `meta` goes into the OpenAPI document, which describes numeric query parameters as numbers.
+// Builds the schema metadata that documents a query parameter as an integer in the OpenAPI document, although it is
+// validated as a string.
 const numberFrom = (minimum: number, maximum: number, description: string) => ({
   type: 'integer' as const,
   minimum,
@@ -48,7 +49,7 @@ export const backupQuery = z.strictObject({
 export const writeQuery = z.strictObject({ keyspace, timeout_ms })
 export const putQuery = z.strictObject({
   ...writeQuery.shape,
-  // The bounds are those of the key-value port.
+  // A time to live in milliseconds, within the limits that the key-value store accepts.
   ttl_ms: z
     .string()
     .regex(/^\d{1,15}$/, TTL_EXPECTED)

@@ -15,8 +15,8 @@ export interface ProblemResponse {
 }
 
 /**
- * Maps an error to a response. A retryable error that was certainly not applied is 503 with `Retry-After`. An error
- * with an unknown outcome is 504, whatever its code.
+ * Maps an error to an HTTP response. A retryable error whose request was certainly not applied is 503 with
+ * `Retry-After`. If it is unknown whether the request was applied, the status is 504, whatever the error code.
  */
 export function toProblem(error: unknown): ProblemResponse {
   if (!(error instanceof DureError)) {

@@ -9,7 +9,7 @@ import { respondMethodNotAllowed } from './error-responses.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
 import { asText } from './row-json.ts'
 
-/** A page ends early at this size, because a thousand of the largest values would be a gigabyte. */
+/** A page of rows ends early at this size, because a thousand rows with the largest values would be a gigabyte. */
 const PAGE_BYTES_MAX = 4 << 20
 
 interface JsonRow {
@@ -67,7 +67,7 @@ export function rangeRoute({ store }: Pick<RouteDependencies, 'store'>): Hono<No
   return routes
 }
 
-/** The keys that a query asks for. */
+/** Converts the `from`, `to` and `prefix` query parameters to a key range. */
 export function boundsOf(
   query: Pick<z.output<typeof rangeQuery>, 'keyspace' | 'from' | 'to' | 'prefix'>,
 ): KeyRange {

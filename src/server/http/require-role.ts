@@ -30,7 +30,10 @@ const OPERATIONS: Readonly<Record<string, ByMethod>> = {
   '/v1/traces/{id}': VIEW,
 }
 
-/** Routes that the user's store authorizes itself, and routes that are open to every user. */
+/**
+ * Whether `requireRole` lets a path pass without a check: either the user's store authorizes the request itself, or the
+ * route is open to every user.
+ */
 export const isForUsers = (path: string): boolean =>
   /^\/(healthz|readyz|status|v1\/(keys\/.*|range|watch|(leases|members)(\/.*)?|openapi\.json))$/s.test(
     path,

@@ -1,6 +1,6 @@
 /**
- * Caches responses briefly, so that concurrent viewers share one computation. A slow response is cached for longer,
- * so that computing it takes at most a fiftieth of the time.
+ * Caches responses briefly, so that concurrent viewers share one computation. A slow response is cached for longer, so
+ * that the node spends at most 2% of its time recomputing it.
  */
 export class ResponseCache {
   readonly #ttlMs: number
@@ -12,7 +12,9 @@ export class ResponseCache {
     this.#ttlMsMax = holdMsMax
   }
 
-  /** Calls `ask` on a cache miss, and always if `isFresh` is set. */
+  /**
+   * Returns the cached response to `query`. Calls `ask` to compute it on a cache miss, and always if `isFresh` is set.
+   */
   get<Result>(
     query: string,
     ask: () => Promise<Result>,
@@ -37,6 +39,6 @@ export class ResponseCache {
   }
 }
 
-/** The TTL as a multiple of the time that the response took. */
+/** A response stays cached for this many times as long as it took to compute, up to `TTL_MS_MAX`. */
 const TTL_FACTOR = 50
 const TTL_MS_MAX = 10_000

@@ -32,7 +32,10 @@ const API_PATTERNS = [...new Set(apiRoutes.map(({ path }) => path))].map((patter
   matcher: new RegExp(`^${pattern.replace(/\{\w+\}/g, '[^/]+')}$`),
 }))
 
-/** The pattern of a path that belongs to the API of the blocks. */
+/**
+ * Returns the route pattern, such as `/v1/queues/{queue}`, if the path belongs to the API for queues, topics and the
+ * other building blocks.
+ */
 export const apiPatternOf = (path: string): string | undefined =>
   API_PATTERNS.find(({ matcher }) => matcher.test(path))?.pattern
 

@@ -13,8 +13,8 @@ const TRACE = '/v1/traces/:id'
 const GRAPH = '/v1/service-graph'
 const LIMIT = 20
 /**
- * Number of spans sampled for the typical durations in a list. It is bounded because an open dashboard polls the
- * list.
+ * The number of spans that are sampled to estimate typical span durations for a list of traces. It is bounded because
+ * an open dashboard polls that list.
  */
 const SPANS_SAMPLED = 3_000
 

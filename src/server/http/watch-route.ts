@@ -110,8 +110,8 @@ function setHeaders(c: Context<NodeEnv>): void {
 }
 
 /**
- * Converts a `closed` error to `unavailable`. Here it means that `begun` closed the watch because it did not start in
- * time.
+ * Converts a watch's `closed` error to a retryable `unavailable`. In this route, `closed` means that the watch was
+ * closed for not starting in time.
  */
 function explained(error: unknown): unknown {
   if (!(error instanceof DureError) || error.code !== 'closed') return error

@@ -40,7 +40,7 @@ export async function writeOnCondition<Result>(
   }
 }
 
-/** The expected version, if the headers allow exactly one. */
+/** Returns the version that a conditional write expects, if `If-Match` or `If-None-Match` allows exactly one. */
 function onlyVersion(match: string | undefined, noneMatch: string | undefined): Version | undefined {
   if (match !== undefined && noneMatch !== undefined) {
     throw new DureError('invalid', 'If-Match and If-None-Match were both given: use one')

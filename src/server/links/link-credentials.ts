@@ -17,19 +17,22 @@ export class LinkCredentials {
     this.#path = join(directory, 'links', other)
   }
 
-  /** Changes when a file is added, replaced or removed. */
+  /** A string that changes whenever a credential file is added, replaced or removed. */
   get revision(): string {
     try {
       return readdirSync(this.#path)
         .map((name) => `${name} ${statSync(join(this.#path, name)).mtimeMs}`)
         .join()
     } catch {
-      // Either the link needs no credentials, or `read` reports the problem.
+      // Ignore an unreadable directory: either the link needs no credentials, or `read` will report the problem.
       return ''
     }
   }
 
-  /** Empty for a cluster without certificates. A token is never sent without TLS. Errors: `invalid`. */
+  /**
+   * Reads the CA certificate and the token. The result is empty for a cluster without certificates. A token is never
+   * sent without TLS. Errors: `invalid`.
+   */
   read(): Pick<RemoteOptions, 'tls' | 'token'> {
     if (!existsSync(this.#path)) return {}
     const tls = clientCertificatesIn(this.#path)

@@ -19,7 +19,10 @@ import { LinkCredentials } from './link-credentials.ts'
 
 interface LinksDependencies {
   readonly store: KeyValueStore
-  /** Only the leader replicates. It is harmless if two nodes briefly both do. */
+  /**
+   * Whether this node is the Raft leader. Only the leader replicates to other clusters, although it is harmless if two
+   * nodes briefly both do.
+   */
   readonly isLeading: () => boolean
   readonly log: Log
   /** The data directory. Its subdirectory `links` holds the credentials for secured clusters. */
@@ -27,10 +30,10 @@ interface LinksDependencies {
 }
 
 const POLL_MS = 1_000
-/** Minimum time between two writes of a link's progress. */
+/** Minimum time between two writes of a cross-cluster link's replication progress to the store. */
 const PROGRESS_INTERVAL_MS = 1_000
 
-/** Writes what blocks log as lines of the node's log. */
+/** Adapts the node's `Log` to the `Logger` interface that building blocks use. */
 function toLogger(log: Log): Logger {
   const at =
     (level: 'warn' | 'error') =>
@@ -40,8 +43,8 @@ function toLogger(log: Log): Logger {
 }
 
 /**
- * While this node leads, replicates keyspaces to other clusters according to the records that `dure link create`
- * wrote.
+ * Replicates keyspaces to other clusters while this node is the Raft leader, according to the records that `dure link
+ * create` wrote.
  */
 export class Links {
   readonly #dependencies: LinksDependencies
@@ -84,7 +87,7 @@ export class Links {
       return void this.#reading.failed(error)
     }
     if (this.#isClosed) return
-    // A link restarts when its row or its credentials change.
+    // Key each link by its stored configuration and its credentials, so that it restarts when either changes.
     const wanted = new Map(
       links.map((link) => [JSON.stringify([link, this.#credentials(link).revision]), link]),
     )
@@ -155,7 +158,7 @@ export class Links {
     })
   }
 
-  /** Stores the latest progress for `dure link list`. */
+  /** Creates a writer that stores a link's latest replication progress, which `dure link list` shows. */
   #progressWriter(link: Link, where: string): Disposable & { note(progress: LinkProgress): void } {
     const writes = new BackgroundTask(this.#context, { where, action: 'store its progress' })
     let unnoted: LinkProgress | undefined

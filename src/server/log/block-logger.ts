@@ -1,7 +1,7 @@
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import type { Log, LogLevel } from './log.ts'
 
-/** Writes what the blocks log to a server's log. */
+/** Adapts a server's `Log` to the `Logger` interface that building blocks, such as queues, use. */
 export function blockLogger(log: Log): Logger {
   const at =
     (level: LogLevel) =>

@@ -54,7 +54,7 @@ function readable(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return value.toString()
   if (!(value instanceof Error)) return value
   const { code, outcome } = value as { code?: unknown; outcome?: unknown }
-  // An error with an outcome is expected. Any other is a bug, and needs its stack.
+  // Log the stack only for an error without an `outcome` field. Errors with one are expected; any other is a bug.
   return {
     code,
     outcome,

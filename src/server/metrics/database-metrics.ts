@@ -2,7 +2,10 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { readDatabases } from '../../sql/replicas/inspect.ts'
 import type { Metric } from './metric.ts'
 
-/** `limit` bounds the reports that a scrape reads. There is one report per process and database. */
+/**
+ * The options for reading the SQL database status reports that applications store, one per process and database.
+ * `limit` bounds how many of them a metrics scrape reads.
+ */
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 1_000 } as const
 
 const READS =

@@ -20,7 +20,10 @@ export class HttpMetrics {
     series.seconds += seconds
   }
 
-  /** Watches are counted separately, because the response continues after the request has been counted. */
+  /**
+   * Counts a watch as open. Watches have their own gauge, because the response keeps streaming after the request has
+   * been counted.
+   */
   watchBegan(): void {
     this.#watches++
   }

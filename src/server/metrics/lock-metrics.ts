@@ -2,7 +2,7 @@ import { type LockSummary, listLocks } from '../../blocks/lock/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
 
-/** The limit applies to locks and to elections separately. */
+/** The read options for a metrics scrape. The row limit applies to locks and to elections separately. */
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const
 
 const LOCKS = 'Lock holders and waiters. Every node reports the same value.'

@@ -1,6 +1,6 @@
 /** One sample of a metric. */
 export interface Metric {
-  /** `dure_` and words joined by `_`, the unit last; a counter ends in `_total`. */
+  /** The metric name: `dure_`, then words joined by `_` with the unit last. A counter's name ends in `_total`. */
   readonly name: string
   /** One sentence for the `# HELP` line. */
   readonly help: string

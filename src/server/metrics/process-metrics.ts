@@ -12,11 +12,11 @@ export class ProcessMetrics {
     this.#delay.enable()
   }
 
-  /** The event-loop delay covers the time since the previous call. */
+  /** Returns the current metrics. The event-loop delay covers the time since the previous call. */
   read(): Metric[] {
     const { rss, heapUsed, external } = process.memoryUsage()
     const { user, system } = process.cpuUsage()
-    // Node records the time between two samples, which includes the interval.
+    // Subtract the sampling interval, because Node records the whole time between two samples, not only the delay.
     const delaySeconds = (quantile: number) =>
       Math.max(0, this.#delay.percentile(quantile) - DELAY_INTERVAL_MS * 1e6) / 1e9
     const metrics: Metric[] = [

@@ -3,7 +3,7 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
-/** Limits what a scrape reads from each queue, starting at its next jobs. */
+/** Limits the rows and bytes that a metrics scrape reads from each queue, starting at the jobs that run next. */
 const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
 /** Limits the rows that a scrape reads from all queues together. */
 const ROWS_MAX = 10_000
@@ -15,7 +15,7 @@ const JOBS = `Waiting, delayed and running jobs. Every node reports the same val
 const DEAD_LETTERS = `Dead-lettered jobs. ${BOUND}`
 const OLDEST = 'How long the oldest waiting job has been ready to run.'
 
-/** The queues in this node's replica. Empty while the node cannot read. */
+/** Summarizes the queues from this node's local copy of the store. Returns an empty list if the node cannot read it. */
 export function sampleLocalQueues(store: KeyValueStore, rowsMax = ROWS_MAX): Promise<QueueSummary[]> {
   const limits = { queuesMax: QUEUES_MAX, rowsMax, perQueue: PER_QUEUE }
   return sampleQueues({ store, runtime: nodeTime }, limits, READING).catch(() => [])

@@ -3,7 +3,7 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
-/** Limits what a scrape reads from each saga queue, starting at its next sagas. */
+/** Limits the rows and bytes that a metrics scrape reads from each saga queue, starting at the sagas that run next. */
 const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
 const QUEUES_MAX = 100
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const

@@ -6,7 +6,7 @@ const ROWS_MAX = 1_000
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
 const OLDEST = `Age of the oldest unfinished two-phase transaction in the store, among the first ${ROWS_MAX}. Every node reports the same value.`
 
-/** Empty if no transaction is unfinished, or while this node cannot read. */
+/** Metrics of unfinished two-phase commits. Empty if there are none, or while this node cannot read the store. */
 export async function twoPhaseMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   const oldestAtMs = await oldestPendingAtMs(store, ROWS_MAX, READING).catch(() => undefined)
   if (oldestAtMs === undefined) return []

@@ -32,7 +32,7 @@ function readObject(path: string): Readonly<Record<string, unknown>> {
   } catch (cause) {
     return refuse(`cannot read the configuration file: ${(cause as Error).message}`, 'give its path')
   }
-  // Editors on Windows may save JSON as UTF-16.
+  // Detect UTF-16 by its byte order mark, because editors on Windows may save JSON that way.
   const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8'
   let found: unknown
   try {

@@ -18,11 +18,17 @@ const firstUser = z.object({
 /** The contents of the file that `dure user first` writes. It holds no secret. */
 export type FirstUser = z.infer<typeof firstUser>
 
-/** A permanent marker, so that a restart does not recreate a first user that was removed. */
+/**
+ * The key of a permanent marker that the first user was added, so that a restart does not recreate that user after it
+ * was removed.
+ */
 const ADDED = utf8('+first-user\0added')
 const RETRY_MS = 200
 
-/** Errors: `invalid`. The message never quotes the file, which may contain a token by mistake. */
+/**
+ * Reads the file that describes the cluster's first user. Errors: `invalid`. The message never quotes the file, which
+ * may contain a token by mistake.
+ */
 export function readFirstUser(path: string): FirstUser {
   try {
     return firstUser.parse(JSON.parse(readFileSync(path, 'utf8')))
@@ -50,7 +56,7 @@ export async function addFirstUser(store: KeyValueStore, { name, fingerprint }: 
   return result.committed
 }
 
-/** Retries `addFirstUser`, because a node may start long before a majority does. */
+/** Retries `addFirstUser` until the cluster is available, because a node may start long before a majority does. */
 export async function addFirstUserWhenReady(
   store: KeyValueStore,
   user: FirstUser,

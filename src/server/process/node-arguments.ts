@@ -179,7 +179,7 @@ const given = z.object({
   'end-with-stdin': z.boolean().default(false),
 })
 
-/** Errors: `invalid`, naming the option, what was found and what to write. */
+/** Parses a node's command line. Errors: `invalid`, naming the option, what was found and what to write. */
 export function parseNodeArguments(args: readonly string[]): NodeArguments {
   let values: unknown
   try {

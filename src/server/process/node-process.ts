@@ -18,7 +18,8 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
     process.stdout.write(usage)
     process.exit(0)
   }
-  // The parent may be gone. A broken pipe must not end the process before its files are closed.
+  // Ignore write errors: if the parent process is gone, a broken pipe must not end the node before its files are
+  // closed.
   process.stdout.on('error', () => {})
   process.stderr.on('error', () => {})
   let log = createLog()

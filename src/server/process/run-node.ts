@@ -72,7 +72,8 @@ export async function runNode(
       peers: new Map([...members].filter(([node]) => node !== self)),
       onProblem: (error) => {
         log.warn('network', { error })
-        // Only a member that has applied our removal reports it. Until one has, our vote may still be needed.
+        // Only a member that has applied this node's removal sends the `removed` error. The node keeps running until
+        // then, because its vote may still be needed.
         if (error.code === 'removed') removal.tell(error.message)
       },
     },
@@ -173,7 +174,7 @@ export async function runNode(
       },
     }
   } catch (error) {
-    // The node's tables run on their own thread, which would keep the process alive.
+    // Close the node, because its storage runs on a worker thread that would keep the process alive.
     if (node !== undefined) await close(node)
     await runtime.close()
     throw error
@@ -183,13 +184,13 @@ export async function runNode(
 const errorIn = (refusal: ErrorResponse | undefined): DureError | undefined => refusal && errorOf(refusal)
 
 /**
- * Counts an HTTP connection against the user's limit, once, until it closes. Each request is authorized separately,
- * so the connection can stay open when the user changes.
+ * Counts an HTTP connection against the user's connection limit until it closes, and returns an error if the limit is
+ * exceeded. The connection can stay open when the user is changed, because each request is authorized separately.
  */
 function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorResponse | undefined {
   if (authorizer.holds(caller, socket)) return undefined
   const refusal = authorizer.hold(caller, socket, { isConnection: true, watches: () => 0, end: () => {} })
-  // A proxy's connection carries many users, and each adds a listener.
+  // Lift the listener limit: one proxy connection can carry many users, and each adds a `close` listener.
   if (refusal === undefined) socket.setMaxListeners(0).once('close', () => authorizer.release(caller, socket))
   return refusal
 }

@@ -7,16 +7,22 @@ import type { Log } from '../log/log.ts'
 
 interface RetentionDependencies {
   readonly store: KeyValueStore
-  /** Only the leader trims topics. It is harmless if two nodes both do so during a change of leader. */
+  /**
+   * Whether this node is the Raft leader. Only the leader trims topics, although it is harmless if two nodes both do
+   * during a change of leader.
+   */
   readonly isLeading: () => boolean
   readonly log: Log
 }
 
 const POLL_MS = 500
-/** Topics that are trimmed concurrently, so that a large backlog in one does not delay the others. */
+/** The number of topics that are trimmed concurrently, so that a large backlog in one does not delay the others. */
 const CONCURRENCY = 8
 
-/** While this node leads, it applies `keepMs` for publishers, which may not remove events themselves. */
+/**
+ * Deletes events that are older than a topic's retention time (`keepMs`), on behalf of publishers that have no
+ * permission to delete them. It runs only while this node is the Raft leader.
+ */
 export class RetentionService {
   readonly #dependencies: RetentionDependencies
   readonly #running = new Set<string>()
@@ -28,7 +34,9 @@ export class RetentionService {
     this.#dependencies = parts
   }
 
-  /** Stops polling. A trim in progress ends when the node closes, and its publisher requests it again. */
+  /**
+   * Stops polling for trim requests. A trim in progress ends when the node closes, and its publisher requests it again.
+   */
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)

@@ -43,7 +43,7 @@ async function countServices(
     counts.service_processes = await countInstances(store, READING)
     for await (const { state } of listBreakers(store, READING)) if (state === 'open') counts.open_breakers++
   } catch {
-    // The node cannot read yet, so report what was counted.
+    // The node cannot read the store yet, so return the counts collected so far.
   }
   return counts
 }

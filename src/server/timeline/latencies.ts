@@ -1,6 +1,6 @@
 const LEAST_MS = 0.01
 const GROWTH = 1.07
-/** The last bucket holds everything above ten minutes. */
+/** The number of histogram buckets. The last one holds every latency above ten minutes. */
 const BUCKETS = Math.ceil(Math.log(600_000 / LEAST_MS) / Math.log(GROWTH))
 
 const bucketOf = (tookMs: number): number =>

@@ -10,11 +10,13 @@ import {
 
 const KEPT_MS = 15 * 60_000
 const BYTES_MAX = 2 << 20
-/** The maximum size of one packed list, chosen so that all lists of one reading fit in `BYTES_MAX` together. */
+/**
+ * The maximum size of one compressed list, chosen so that one snapshot of all lists fits in the history's size limit.
+ */
 const LIST_BYTES_MAX = BYTES_MAX / keptKinds.length
 /**
- * How long a reading stays valid. A leader reads at least about once a minute, so a longer gap means that none was
- * reachable.
+ * How long a snapshot of the dashboard lists counts as current. The leader takes one at least about once a minute, so a
+ * longer gap means that no leader was reachable.
  */
 const READING_HOLDS_MS = 75_000
 
@@ -26,7 +28,10 @@ export function packList(page: Unpacked): string | null {
   return packed.length > LIST_BYTES_MAX ? null : packed
 }
 
-/** The lists of blocks that one node has read. The oldest reading holds all lists, and each later one holds those that changed. */
+/**
+ * The history of the dashboard lists (queues, locks and so on) that one node has recorded. A reading is a snapshot of
+ * them at one time: the oldest holds all lists, and each later one only those that changed.
+ */
 export class ListHistory {
   readonly #readings: ListReading[] = []
 
@@ -40,17 +45,23 @@ export class ListHistory {
     }
   }
 
-  /** The readings after `fromMs`. A history that has all earlier ones catches up by adding these. */
+  /**
+   * Returns the list snapshots after `fromMs`, up to `toMs`. Another history that has all earlier ones catches up by
+   * adding these.
+   */
   between(fromMs: number, toMs: number): ListReading[] {
     return this.#readings.filter(({ at_ms }) => fromMs < at_ms && at_ms <= toMs)
   }
 
-  /** The time of the reading that was valid at `atMs`. */
+  /** Returns when the list snapshot that was current at `atMs` was taken, or undefined if there is none. */
   readAtMs(atMs: number): number | undefined {
     return this.between(atMs - READING_HOLDS_MS, atMs).at(-1)?.at_ms
   }
 
-  /** The list from the last reading up to `atMs`. Undefined if that reading is too old or lacks this list. */
+  /**
+   * Returns a list as it was in the last snapshot up to `atMs`. Undefined if that snapshot is too old or lacks this
+   * list.
+   */
   at(kind: KeptKind, atMs: number, name?: string): PastList<KeptKind> | undefined {
     const readAtMs = this.readAtMs(atMs)
     const packed = this.#packed(kind, atMs)

@@ -4,13 +4,13 @@ import { nodeTime } from '../../runtime/node/node-time.ts'
 import { sampleLocalQueues } from '../metrics/queue-metrics.ts'
 import { limitedStore } from './limited-store.ts'
 
-/** The same limit per queue as in the metrics. */
+/** The read options for counting jobs. The row limit per queue is the same as for the Prometheus metrics. */
 const COUNTING = { consistency: 'eventual', timeoutMs: 1_000, limit: 1_000 } as const
 
 /**
- * Counts the waiting jobs and dead letters of each queue. One scan is much cheaper than the four reads per queue that
- * the metrics use. If the scan hits its row limit, this falls back to the metrics' sampling, which divides its limit
- * among large backlogs.
+ * Counts the waiting jobs and dead letters of each queue. It uses one range scan over all queues, which is much cheaper
+ * than the four reads per queue that the Prometheus metrics use. If that scan hits its row limit, this falls back to
+ * the metrics' sampling, which divides its limit among large backlogs.
  */
 export async function readQueueStatistics(store: KeyValueStore): Promise<QueueSummary[]> {
   try {

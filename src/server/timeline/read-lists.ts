@@ -6,13 +6,13 @@ import { packList } from './list-history.ts'
 import type { KeptKind, ListReading, NamedLists } from './timeline-json.ts'
 
 /**
- * Limits for lists of dead letters and saga steps. They change often during an incident, and must not use up the
- * history's size budget.
+ * Limits for the timeline's lists of dead letters and saga steps. These lists change often during an incident, and must
+ * not use up the size budget of the timeline's history.
  */
 const NAMED = { listsMax: 20, itemsMax: 20, rowsMax: 2_000, charactersMax: 32_000 } as const
 const DATA_CHARACTERS_MAX = 200
 
-/** The first page of each list, packed. A list that cannot be read within the limits is null. */
+/** Reads the first page of each dashboard list and compresses it. A list that exceeds the read limits is null. */
 export async function readLists(store: KeyValueStore): Promise<ListReading['changed']> {
   const read = <Kind extends KeptKind>(kind: Kind) =>
     readContents(limitedStore(store), { kind }).catch(() => undefined)
@@ -48,7 +48,7 @@ function troubledFirst(sagas?: ContentsPage<'sagas'>): string[] {
   return (sagas?.items ?? []).toSorted((a, b) => rank(a) - rank(b)).map(({ name }) => name)
 }
 
-/** Reads the list for each name in order, until a limit is reached. */
+/** Reads the dead letters or saga steps for each of the names in order, until a size limit is reached. */
 async function readNamed(
   store: KeyValueStore,
   kind: 'letters' | 'steps',

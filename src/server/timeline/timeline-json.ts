@@ -46,7 +46,10 @@ export interface BlockStatistics {
   readonly open_breakers: number
 }
 
-/** The lists that the timeline keeps. Users and the audit log require another role, so they must not be among them. */
+/**
+ * The dashboard lists whose history the timeline keeps. Users and the audit log must not be among them, because reading
+ * those requires a different role than reading the timeline.
+ */
 export const keptKinds = [
   'locks',
   'elections',
@@ -62,7 +65,7 @@ export const keptKinds = [
 ] as const
 export type KeptKind = (typeof keptKinds)[number]
 
-/** Dead letters by queue or group, or steps by saga. */
+/** Lists that are grouped by name: the dead letters of each queue or consumer group, or the steps of each saga. */
 export interface NamedLists {
   readonly named: readonly (readonly [name: string, page: ContentsPage<'letters' | 'steps'>])[]
 }
@@ -70,8 +73,8 @@ export interface NamedLists {
 export interface ListReading {
   readonly at_ms: number
   /**
-   * The lists that differ from the previous reading, as deflated JSON in base64. Null for a list that could not be
-   * kept.
+   * The lists that have changed since the previous snapshot, as deflated JSON in base64. Null for a list that was too
+   * large or could not be read.
    */
   readonly changed: Partial<Record<KeptKind, string | null>>
 }
@@ -82,11 +85,11 @@ export type PastList<Kind extends ContentsKind> = ContentsPage<Kind> & { readonl
 /** The response of `GET /v1/timeline`. */
 export interface TimelineJson {
   readonly node_id: number
-  /** By this node's clock, like all times in the response. */
+  /** The current time by this node's clock, which all times in the response use. */
   readonly now_ms: number
   readonly states: readonly StateChange[]
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
-  /** Absent in responses from older versions. */
+  /** Snapshots of the dashboard lists, such as queues and locks. Absent in responses from older versions. */
   readonly lists?: readonly ListReading[] | undefined
 }

@@ -12,14 +12,17 @@ import type { BlockStatistics, SecondStatistics, StateChange, TimelineJson } fro
 
 const SECONDS_KEPT = 15 * 60
 const STATES_KEPT = 1_000
-/** A lost connection is recorded within this time. */
+/** How often the node's status is sampled. A lost connection is therefore recorded within this time. */
 const SAMPLE_INTERVAL_MS = 250
-/** How often blocks are sampled. The interval grows if sampling would take more than 1 % of the time. */
+/**
+ * How often the statistics of queues, topics and locks are sampled. The interval grows if sampling would take more than
+ * 1 % of the time.
+ */
 const BLOCKS_INTERVAL_MS = 5_000
 const BLOCKS_INTERVAL_MS_MAX = 60_000
 /**
- * While the log does not advance, only time changes jobs and schedules, so sampling is skipped until the last sample
- * is this old.
+ * While nothing is written to the Raft log, queues and topics are sampled again only when the last sample is this old.
+ * Without writes, only the passing of time changes the state of jobs and schedules.
  */
 const UNCHANGED_BLOCKS_MS = 50_000
 const BLOCKS_KEPT = (SECONDS_KEPT * 1_000) / BLOCKS_INTERVAL_MS
@@ -50,7 +53,7 @@ export class Timeline {
   #failed = 0
   #unreachable: readonly number[] = []
   #samples = 0
-  /** The `now_ms` of the last response. */
+  /** The current time (`now_ms`) that the last timeline response reported. Later entries get a later timestamp. */
   #reportedToMs = 0
   #stampedMs = 0
   /** The last log index, and the number of the sample in which it last changed. */
@@ -97,7 +100,9 @@ export class Timeline {
     this.#changed = undefined
   }
 
-  /** Only the leader samples the blocks, because it has the newest data. */
+  /**
+   * Schedules the next sample of queues, topics and locks. Only the leader takes it, because it has the newest data.
+   */
   #sampleBlocks(status: () => NodeStatus, store: KeyValueStore, afterMs: number): void {
     this.#blocksTimer = setTimeout(async () => {
       const beganMs = performance.now()
@@ -123,7 +128,7 @@ export class Timeline {
     this.#blocksTimer.unref()
   }
 
-  /** Called four times per second. */
+  /** Records a sample of the node's status. Called four times per second. */
   sample({ unreachable, commit_index, applied_index, last_index }: NodeStatus): void {
     const last = this.#states.last
     if (last !== undefined && unreachable.join() !== this.#unreachable.join()) {
@@ -150,7 +155,7 @@ export class Timeline {
     this.#notify()
   }
 
-  /** Returns the events in the range, and the state at its start. */
+  /** Returns the timeline entries in a time range, including the node's state at the start of the range. */
   read({ fromMs = 0, toMs = Number.POSITIVE_INFINITY }: TimelineRange = {}): TimelineJson {
     const states: StateChange[] = []
     for (const state of this.#states) {

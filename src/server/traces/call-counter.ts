@@ -1,7 +1,10 @@
 import type { CollectedSpan } from './otlp.ts'
 import { ServiceGraph } from './service-graph.ts'
 
-/** How long a call waits for the callee's span. Exporters send every five seconds by default. */
+/**
+ * How long a client span waits for the called service's span before the call is counted without it. Exporters send
+ * spans every five seconds by default.
+ */
 const WAIT_MS = 15_000
 const WAITING_MAX = 10_000
 
@@ -12,7 +15,7 @@ const WAITING_MAX = 10_000
  */
 export class CallCounter {
   readonly #graph = new ServiceGraph()
-  /** Calls that got a response and still lack the callee's span, with the time at which they arrived. */
+  /** The client spans of calls that got a response but whose server span has not arrived, with their arrival times. */
   readonly #waiting = new Map<CollectedSpan, number>()
   readonly #countedAlone = new WeakSet<CollectedSpan>()
 
@@ -21,7 +24,7 @@ export class CallCounter {
     return this.#graph
   }
 
-  /** `trace` holds the spans that arrived before this one. */
+  /** Counts the calls that a new span completes. `trace` holds the spans of its trace that arrived before it. */
   add(trace: ReadonlyMap<string, CollectedSpan>, span: CollectedSpan): void {
     if (calledBy(span) !== undefined) {
       const isUnanswered = span.error !== undefined && span.details['http.response.status_code'] === undefined
@@ -55,7 +58,7 @@ export class CallCounter {
   #countPair(from: CollectedSpan, to: CollectedSpan): void {
     this.#waiting.delete(from)
     if (from.service === to.service || this.#countedAlone.delete(from)) return
-    // A 404 is not an error in the callee's span, but the call still failed.
+    // Check the caller's span too: a 404, for example, is not an error in the callee's span, but the call still failed.
     const isError = to.error !== undefined || (calledBy(from) !== undefined && from.error !== undefined)
     this.#graph.count({ from: from.service, to: to.service, ...timesOf(to), isError })
   }

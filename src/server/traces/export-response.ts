@@ -9,10 +9,13 @@ const MESSAGE_LENGTH_MAX = 200
 /** The result of one request to a collector. */
 export type ExportResult =
   | { readonly kind: 'retry'; readonly problem: string; readonly afterMs?: number | undefined }
-  /** The spans must not be sent again. A `problem` without lost spans is a warning from the collector. */
+  /**
+   * The request is finished, and its spans must not be sent again. `lost` counts those that were not accepted. A
+   * `problem` with no lost spans is a warning from the collector.
+   */
   | { readonly kind: 'done'; readonly lost: number; readonly problem?: string }
 
-/** JSON encodes a 64-bit integer as a string or as a number. */
+/** The schema of an OTLP partial success response. JSON encodes its 64-bit count as either a string or a number. */
 const partialSuccess = z.object({
   partialSuccess: z.object({
     rejectedSpans: z.coerce.number().int().nonnegative().catch(0),
@@ -37,7 +40,10 @@ export async function readExportResponse(
   return { kind: 'retry', problem, afterMs: retryAfterMs(headers.get('retry-after')) }
 }
 
-/** OTLP specification, "Partial Success": the request is not retried. */
+/**
+ * Reads a successful response, which may report rejected spans. These are not retried (OTLP specification, "Partial
+ * Success").
+ */
 function readSuccess(text: string, count: number): ExportResult {
   let body: unknown
   try {
@@ -57,7 +63,7 @@ function readSuccess(text: string, count: number): ExportResult {
   }
 }
 
-/** The header holds seconds or an HTTP date. */
+/** Converts a `Retry-After` header, which holds seconds or an HTTP date, to a delay. */
 function retryAfterMs(header: string | null): number | undefined {
   if (header === null) return undefined
   const delayMs = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - Date.now()

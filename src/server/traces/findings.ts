@@ -16,7 +16,7 @@ export function rootSpan(trace: Trace): CollectedSpan {
     const isAsHigh = (first?.parentId === undefined) === (parentId === undefined)
     if (first === undefined || isAbove || (isAsHigh && startMs < first.startMs)) first = span
   }
-  // A trace whose parent links form a cycle has no root.
+  // If the parent links form a cycle, the trace has no root, so fall back to its first span.
   return first ?? trace.values().next().value!
 }
 

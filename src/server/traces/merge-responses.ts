@@ -9,7 +9,7 @@ interface Ordered {
   readonly error: string | null
 }
 
-/** `worst` puts the failed traces first, newest first, and then the others, slowest first. */
+/** Sorts traces. The order `worst` puts the failed traces first, newest first, and then the others, slowest first. */
 export function sortTraces<Item extends Ordered>(
   items: readonly Item[],
   order: TraceOrder = 'newest',

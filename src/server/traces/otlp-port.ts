@@ -14,7 +14,7 @@ import type { Log } from '../log/log.ts'
 import type { TraceIntake } from './trace-intake.ts'
 
 const HOST = '127.0.0.1'
-/** Binding is retried, because another node on this machine may hold the port and exit later. */
+/** The delay between attempts to bind the port. Another node on this machine may hold it and exit later. */
 const RETRY_MS = 5_000
 
 export interface OtlpPortOptions {
@@ -59,7 +59,7 @@ export class OtlpPort {
         late.respond(request, (env as HttpBindings).incoming.socket, () => routes.fetch(request, env)),
       serverOptions: slowClientLimits,
     }) as Server
-    // Exporters retry refused requests.
+    // Refuse requests beyond the connection limit. No spans are lost, because exporters retry refused requests.
     const late = new ExcessConnections(this.#server, connections, 'traces', log)
     this.#server.on('error', () => {
       if (this.#isClosed) return

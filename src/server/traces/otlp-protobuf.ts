@@ -5,7 +5,7 @@ type Read = (reader: FieldReader, depth: number) => unknown
 /** A message definition by field number: the JSON name, the reader, and `many` for a repeated field. */
 type Message = Readonly<Record<number, { readonly name: string; readonly read: Read; readonly many?: true }>>
 
-/** Values can be nested, but no legitimate request nests them deeper than this. */
+/** The maximum nesting depth of attribute values. No legitimate request nests them deeper. */
 const DEPTH_MAX = 20
 
 function readMessage(bytes: Uint8Array, fields: Message, depth = 0): Record<string, unknown> {
@@ -24,7 +24,7 @@ function readMessage(bytes: Uint8Array, fields: Message, depth = 0): Record<stri
   return found
 }
 
-// Produce the values of OTLP's JSON encoding: ids in hexadecimal, and 64-bit integers as strings.
+// These field readers produce the values of OTLP's JSON encoding: ids in hexadecimal, and 64-bit integers as strings.
 const text: Read = (reader) => reader.text
 const number: Read = (reader) => reader.number
 const long: Read = (reader) => String(reader.long)

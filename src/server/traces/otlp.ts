@@ -11,7 +11,7 @@ export interface CollectedSpan {
   readonly name: string
   readonly startMs: number
   readonly tookMs: number
-  /** Undefined when it succeeded. */
+  /** The error message, or undefined if the span succeeded. */
   readonly error: string | undefined
   /** Attributes that distinguish it from other spans with the same name, such as ids and lock names. */
   readonly details: Readonly<Record<string, string>>
@@ -29,7 +29,7 @@ export interface SentSpan {
   readonly resource: unknown
   readonly scope: unknown
   readonly span: unknown
-  /** The service of its parent, if that is a different service. */
+  /** The service of the span's parent, if that differs from the span's own service. */
   readonly caller?: string | undefined
 }
 
@@ -47,7 +47,7 @@ const TRACE_ID = /^[\da-f]{32}$/i
 const SPAN_ID = /^[\da-f]{16}$/i
 const NO_PARENT = '0'.repeat(16)
 
-// Unknown fields are ignored, as the protocol requires.
+// The schema of OTLP attributes. Unknown fields are ignored, as the protocol requires.
 const attributes = z
   .array(z.object({ key: z.string(), value: z.record(z.string(), z.unknown()).optional() }))
   .optional()
@@ -70,7 +70,7 @@ export type ExportedTraces = z.infer<typeof exportedTraces>
 
 export interface ReadSpans {
   readonly spans: readonly ReadSpan[]
-  /** Number of spans without a valid id, name or time. */
+  /** The number of spans that were rejected for lacking a valid id, name or time. */
   readonly rejected: number
 }
 
@@ -106,7 +106,8 @@ export function toExportRequest(spans: readonly SentSpan[]): { readonly resource
 }
 
 /**
- * Returns undefined for an invalid span. It does not use a schema, because thousands of spans may arrive per second.
+ * Converts an OTLP span to a `CollectedSpan`, or returns undefined if it is invalid. It validates by hand instead of
+ * with a schema, because thousands of spans may arrive per second.
  */
 function collected(service: string, sent: unknown): CollectedSpan | undefined {
   const fields = (sent ?? {}) as Record<string, unknown>
@@ -136,13 +137,13 @@ function collected(service: string, sent: unknown): CollectedSpan | undefined {
   }
 }
 
-/** Returns NaN if the value is not a 64-bit number. */
+/** Parses an OTLP timestamp in nanoseconds. Returns NaN if the value is not a 64-bit number. */
 function nanoseconds(sent: unknown): number {
   const number = typeof sent === 'object' ? Number.NaN : Number(sent)
   return number < 2 ** 64 ? number : Number.NaN
 }
 
-/** A failed HTTP span has no message, so use its status code. */
+/** Derives an error message from a span's attributes, such as its status code, because a failed HTTP span has none. */
 function reasonIn(found: readonly Attribute[]): string {
   const type = textOf(found.find(({ key }) => key === 'error.type')?.value)
   return /^\d{3}$/.test(type) ? `status ${type}` : type || 'no reason was given'

@@ -2,7 +2,7 @@ import { Latencies } from '../timeline/latencies.ts'
 import type { CallsJson } from './traces-json.ts'
 
 const EDGES_MAX = 1_000
-/** Recent calls are counted in 30-second slots, for the 15 minutes that the timeline covers. */
+/** Recent calls are counted in 30-second time buckets, for the 15 minutes that the node's timeline covers. */
 const SLOT_MS = 30_000
 const SLOTS_MAX = 30
 const EDGES_OF_SLOT_MAX = 200
@@ -33,13 +33,13 @@ export interface GraphRange {
 /** The graph of calls between services. It counts all calls, including those whose traces are not retained. */
 export class ServiceGraph {
   readonly #all: Edges = new Map()
-  /** Keyed by Unix time divided by `SLOT_MS`. */
+  /** The call counts of each 30-second time bucket, keyed by Unix time divided by `SLOT_MS`. */
   readonly #slots = new Map<number, Edges>()
 
   count(call: Call): void {
     add(this.#all, call, EDGES_MAX)
     const newest = slotAt(Date.now())
-    // Count a call from a service whose clock is ahead in the current slot.
+    // If the service's clock is ahead of ours, count its call in the current time bucket instead of a future one.
     const at = Math.min(newest, slotAt(call.endedMs))
     if (at <= newest - SLOTS_MAX) return
     const slot = this.#slots.get(at)
@@ -50,7 +50,10 @@ export class ServiceGraph {
     for (const known of this.#slots.keys()) if (known <= newest - SLOTS_MAX) this.#slots.delete(known)
   }
 
-  /** All calls since the node started, or with a range, those in the slots that it overlaps. */
+  /**
+   * Returns the call counts since the node started. With a time range, returns only those of the 30-second buckets that
+   * overlap it.
+   */
   read({ from, to }: GraphRange = {}): readonly CallsJson[] {
     const edges = from === undefined && to === undefined ? this.#all : this.#between(from, to)
     return [...edges.values()]

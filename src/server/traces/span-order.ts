@@ -3,7 +3,7 @@ import type { SpanJson } from './traces-json.ts'
 
 export interface NestedSpan {
   readonly part: SpanJson
-  /** Number of ancestors. */
+  /** The number of the span's ancestors in its trace. */
   readonly depth: number
 }
 

@@ -4,15 +4,15 @@ import type { CollectedSpan, ReadSpan, SentSpan } from './otlp.ts'
 import type { ServiceGraph } from './service-graph.ts'
 import type { TraceExport } from './trace-export.ts'
 
-/** The capacity of the buffer for failed and slow traces. Each span takes about 1 kB. */
+/** The number of spans that the buffer for failed and slow traces can hold. Each span takes about 1 kB. */
 const NOTABLE_SPANS_MAX = 15_000
 const OTHER_SPANS_MAX = 15_000
 const OPEN_SPANS_MAX = 5_000
-/** Eviction continues until the buffer is down to this fraction of its capacity. */
+/** When a trace buffer is full, old traces are evicted until it is down to this fraction of its capacity. */
 const LEFT = 0.9
 /**
- * A trace with this many spans accepts only root spans, failed spans and parents of its spans, up to
- * `SPANS_OF_TRACE_MAX`.
+ * Once a trace has this many spans, it accepts only root spans, failed spans and the parents of spans it already has,
+ * up to the hard limit `SPANS_OF_TRACE_MAX`.
  */
 const ANY_SPANS_OF_TRACE_MAX = 1_000
 const SPANS_OF_TRACE_MAX = 1_200
@@ -66,7 +66,10 @@ export class TraceCollector {
   readonly #calls = new CallCounter()
   readonly #notable = new TraceBuffer(NOTABLE_SPANS_MAX, (_, { size }) => (this.dropped += size))
   readonly #others = new TraceBuffer(OTHER_SPANS_MAX, (_, { size }) => (this.dropped += size))
-  /** A root may never arrive, if its process died or sends its spans elsewhere. */
+  /**
+   * Traces whose root span has not arrived. When evicted they move to `#others`, because the root may never arrive if
+   * its process died or sends its spans elsewhere.
+   */
   readonly #open = new TraceBuffer(OPEN_SPANS_MAX, (id, trace) => this.#others.add(id, trace, trace.size))
   /** The latency of root spans, by route. */
   readonly #routes = new Map<string, Latencies>()
@@ -95,8 +98,8 @@ export class TraceCollector {
   }
 
   /**
-   * The traces from which typical durations are estimated, newest first. Notable ones are excluded, because they are
-   * retained longer and would skew the sample.
+   * The traces from which typical durations are estimated, newest first. Failed and slow traces are excluded, because
+   * they are retained longer and would skew the sample.
    */
   get ordinary(): readonly Trace[] {
     return [...this.#open.traces.values(), ...this.#others.traces.values()].reverse()
@@ -106,7 +109,7 @@ export class TraceCollector {
     const { traceId, spanId } = span
     const before = this.#bufferFor(traceId)
     const trace: Spans = before?.traces.get(traceId) ?? new Map()
-    // An exporter resends spans if it got no response.
+    // Ignore a duplicate span. An exporter resends spans if it got no response.
     if (trace.has(spanId)) return
     if (!hasRoom(trace, span)) {
       this.dropped++
@@ -129,8 +132,8 @@ export class TraceCollector {
   }
 
   /**
-   * Chooses the buffer of a trace. An error makes it notable immediately. Otherwise the root span decides, and later
-   * spans follow it.
+   * Chooses the buffer for a trace when one of its spans arrives. A failed span or a slow root span moves the trace to
+   * `#notable` permanently. Any other root span moves it to `#others`. Until then it is in `#open`.
    */
   #decide(span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
     if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
@@ -149,8 +152,8 @@ export class TraceCollector {
 }
 
 /**
- * Whether the trace can take this span. A request ends after its children, so its span and its error arrive last, and a
- * long loop of child spans must leave room for them.
+ * Whether the trace's size limit allows this span. A request ends after its children, so its root span and its error
+ * arrive last, and a long loop of child spans must leave room for them.
  */
 function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): boolean {
   if (trace.size < ANY_SPANS_OF_TRACE_MAX) return true
@@ -160,7 +163,10 @@ function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): bool
   return false
 }
 
-/** Exports the spans that have not been exported yet, because a trace may become notable only with its last span. */
+/**
+ * Exports all spans of a trace that have not been exported yet. Earlier spans may be among them, because a trace may
+ * turn out to be failed or slow only with its last span.
+ */
 function exportSpans(trace: Trace, passingOn: Exporter): void {
   for (const span of trace.values()) {
     if (span.sent === undefined) continue

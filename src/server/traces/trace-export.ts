@@ -9,7 +9,7 @@ import { isLinkedByCaller, toZipkinSpan } from './zipkin.ts'
 const SEND_EVERY_MS = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 30_000, jitter: 'equal' }
 const BATCH_SPANS_MAX = 1_000
-/** Limits the backlog while the collector is unreachable. */
+/** The maximum number of spans waiting for export. It limits the backlog while the collector is unreachable. */
 const WAITING_MAX = 10_000
 const TIMEOUT_MS = 10_000
 /** How long a stopping node waits for an unresponsive collector. */
@@ -31,7 +31,7 @@ export class TraceExport {
   readonly #log: Pick<Log, 'warn'>
   #waiting: SentSpan[] = []
   #timer: NodeJS.Timeout | undefined
-  /** What the last request logged, so that a lasting problem is logged once. */
+  /** The event name that was logged for the last export request, so that a lasting problem is logged only once. */
   #lastEvent: string | undefined
   #retries = 0
   #sending: Promise<void> | undefined
@@ -46,7 +46,7 @@ export class TraceExport {
     this.#log = log
   }
 
-  /** Depends only on the trace id, so all nodes make the same decision. */
+  /** Whether a trace belongs to the exported sample. This depends only on the trace id, so all nodes decide alike. */
   isSampled(traceId: string): boolean {
     return checksum(utf8(traceId)) < this.#share * HASHES
   }
@@ -68,7 +68,7 @@ export class TraceExport {
   /** Makes one attempt to send the pending spans. */
   async close(): Promise<void> {
     const givingUp = setTimeout(() => this.#abortController.abort(), CLOSE_MS)
-    // A second request would repeat the spans of the one in flight.
+    // Wait for the request in flight, because a concurrent one would send the same spans again.
     if (this.#sending !== undefined) await this.#sending
     clearTimeout(this.#timer)
     if (this.#waiting.length > 0) await this.#send()

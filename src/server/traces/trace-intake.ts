@@ -4,14 +4,14 @@ import { TraceCollector } from './trace-collector.ts'
 import type { TraceExport } from './trace-export.ts'
 import { TraceOwners, type TraceOwnersOptions } from './trace-owners.ts'
 
-/** Maximum concurrent requests to other nodes. Beyond it, spans are kept on this node. */
+/** The maximum number of concurrent requests that forward spans to other nodes. Beyond it, spans stay on this node. */
 const SENDING_MAX = 50
 
-/** Counts of spans. */
+/** The numbers of spans that a node has received, dropped and exported. */
 export interface TraceStatistics {
   readonly received: number
   readonly dropped: number
-  /** Undefined if export is not configured. */
+  /** The number of spans exported to an external collector. Undefined if export is not configured. */
   readonly passedOn: number | undefined
   readonly notPassedOn: number | undefined
 }
@@ -55,7 +55,7 @@ export class TraceIntake {
     return rejected
   }
 
-  /** Receives spans that another node has forwarded to this one as their owner. */
+  /** Stores spans that another node has forwarded here because this node is responsible for their traces. */
   keep(request: ExportedTraces): number {
     const { spans, rejected } = readSpans(request)
     this.collector.add(spans)
@@ -72,7 +72,8 @@ export class TraceIntake {
 }
 
 /**
- * Returns undefined for values that are nested too deeply: `JSON.parse` accepts deeper nesting than `JSON.stringify`.
+ * Serializes a request, or returns undefined if it is nested too deeply. That can happen because `JSON.parse` accepts
+ * deeper nesting than `JSON.stringify`.
  */
 function jsonOf(request: object): string | undefined {
   try {

@@ -4,10 +4,13 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
 import { requestNode } from '../http/node-request.ts'
 
-/** Names the node that a request is meant for, because a loopback address reaches a different node on each machine. */
+/**
+ * The header that names the node to which spans are being forwarded. The address alone does not identify it, because a
+ * loopback address reaches a different node on each machine.
+ */
 export const OWNER_HEADER = 'x-dure-node'
 const TIMEOUT_MS = 2_000
-/** How long an unreachable node is excluded from owning traces. */
+/** After forwarding spans to a node has failed, no traces are assigned to that node for this long. */
 const UNREACHABLE_MS = 30_000
 
 export interface TraceOwnersOptions {
@@ -18,7 +21,7 @@ export interface TraceOwnersOptions {
 
 interface Owner {
   readonly node: number
-  /** `host:port`; undefined for this node. */
+  /** The node's HTTP address as `host:port`, or undefined if it is this node. */
   readonly address: string | undefined
 }
 
@@ -31,7 +34,7 @@ export class TraceOwners {
     this.#options = options
   }
 
-  /** Returns the assignment for the nodes that are currently reachable. */
+  /** Returns a function that maps a trace id to the node that stores it, among the nodes that are reachable now. */
   current(): (traceId: string) => Owner {
     const { node_id, members, unreachable } = this.#options.status()
     const owners: Owner[] = [{ node: node_id, address: undefined }]
@@ -48,7 +51,7 @@ export class TraceOwners {
     }
   }
 
-  /** Resolves to whether the node accepted the spans. */
+  /** Forwards spans to the node that stores their trace. Resolves to whether that node accepted them. */
   async send({ node, address }: Owner, body: string): Promise<boolean> {
     const isTaken = await this.#post(node, address!, body).catch(() => false)
     if (!isTaken) this.#unreachable.set(node, performance.now() + UNREACHABLE_MS)

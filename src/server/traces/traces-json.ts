@@ -13,15 +13,15 @@ export interface TraceSummary {
   readonly error: string | null
   /** Where the error originated, or where the time was spent. */
   readonly finding: string
-  /** The id of the span that the finding is about. */
+  /** The id of the span in which the error originated, or in which the time was spent. */
   readonly found_in: string
-  /** Missing when nothing failed. */
+  /** The span in which the trace's error originated. Missing if nothing failed. */
   readonly failure?: FailureJson | undefined
 }
 
 /** The span in which an error originated. */
 export interface FailureJson {
-  /** For a call, the service that was called. */
+  /** The service that failed. For a failed call, it is the service that was called. */
   readonly service: string
   readonly message: string
   readonly started_ms: number

@@ -18,8 +18,9 @@ interface OtlpSpan {
 }
 
 /**
- * Zipkin infers the caller of a request. For an event, a job or a saga step, its graph has an edge only if the span
- * is a consumer and names the remote endpoint (`DependencyLinker` in its source).
+ * Whether a span must name its caller to get an edge in Zipkin's dependency graph. Zipkin infers the caller of a
+ * request. For an event, a job or a saga step, the graph has an edge only if the span is a consumer and names the
+ * remote endpoint (`DependencyLinker` in its source).
  */
 export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
   (kindOf(span as OtlpSpan) ?? 'CONSUMER') === 'CONSUMER'

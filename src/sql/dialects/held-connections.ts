@@ -1,10 +1,13 @@
 /**
- * If the process cannot read a branch's outcome from the store, it leaves the branch to other processes after this
- * time.
+ * How long the connection that prepared a two-phase commit branch is kept for committing or rolling it back. If this
+ * process has not learned the decision by then, it releases the connection and leaves the branch to other processes.
  */
 const HELD_MS = 20_000
 
-/** Connections that have prepared a branch, and are kept to finish it. */
+/**
+ * Keeps each connection that has prepared its database's part (branch) of a two-phase commit, so that the same
+ * connection can commit it or roll it back.
+ */
 export class HeldConnections<Connection> {
   readonly #held = new Map<string, { readonly connection: Connection; readonly timer: NodeJS.Timeout }>()
   readonly #release: (connection: Connection) => void
@@ -25,7 +28,7 @@ export class HeldConnections<Connection> {
     return held?.connection
   }
 
-  /** Call this before ending the pool, which waits for all of its connections. */
+  /** Releases all held connections. Call this before ending the pool, which waits for all of its connections. */
   releaseAll(): void {
     for (const id of [...this.#held.keys()]) this.#release(this.take(id)!)
   }

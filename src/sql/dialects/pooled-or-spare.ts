@@ -1,9 +1,12 @@
-/** A pool that is merely busy frees a connection within this time. */
+/**
+ * How long to wait for a pooled connection before opening an extra one. A pool that is merely busy frees one by then.
+ */
 const POOL_WAIT_MS = 250
 
 /**
- * A connection to finish prepared branches. All connections of a pool may wait for the locks of such a branch, with more callers queued behind them.
- * So when the pool is slow, a spare connection is opened beside it. The first to arrive is used, and the other is released.
+ * Gets a connection for committing or rolling back prepared transactions. All connections of a pool may be waiting for
+ * the locks of such a transaction, with more callers queued behind them. So when the pool is slow, an extra connection
+ * is opened outside it. The first to arrive is used, and the other is released.
  */
 export function pooledOrSpare<Connection extends { release(): void }>(
   pooled: Promise<Connection>,
@@ -18,7 +21,7 @@ export function pooledOrSpare<Connection extends { release(): void }>(
     }
     let spare: Promise<void> | undefined
     const timer = setTimeout(() => {
-      // A server at its limit of connections refuses the spare one. Then only the pool can help.
+      // If the server refuses the extra connection, as it does at its connection limit, keep waiting for the pool.
       spare = openSpare().then(offer, () => undefined)
     }, POOL_WAIT_MS)
     pooled

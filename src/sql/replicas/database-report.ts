@@ -36,7 +36,7 @@ export class DatabaseReporter {
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return
     this.#reportedAtMs = nowMs
     const key = utf8(`${DATABASES}${database}\0${this.#id}`)
-    // Neither awaited nor retried, because the next report follows soon.
+    // The write is neither awaited nor retried, because the next status report follows soon.
     store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * REPORT_INTERVAL_MS }).then(
       () => this.#task.succeeded(),
       (error: unknown) => this.#task.failed(error),

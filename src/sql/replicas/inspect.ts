@@ -6,7 +6,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 import { DATABASES } from './database-report.ts'
 
-/** A database as the processes that use it see it. */
+/** The status of an SQL database, as reported by the application processes that use it. */
 export interface Database {
   /** The address of the first configured server. */
   readonly name: string

@@ -1,23 +1,34 @@
 import { formatPosition, isReached, type Position, parsePosition } from './position.ts'
 
-/** `_` marks a current position, and `-` an outdated one. A part without numbers has the database's common position. */
+/**
+ * Matches one primary's entry in the session cookie: a mark, the primary's instance ID, and optionally an epoch and a
+ * log position. The mark is `_` if the position is current, and `-` if it is outdated. An entry without numbers has the
+ * position that the cookie records for the database as a whole.
+ */
 const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/
 
 /**
- * One session's positions on primaries that share a `system`. Another primary may be a clone with its own writes, or
- * may have taken over. So a write on one marks the positions on all others as outdated, until each is queried again.
+ * Tracks one read-your-writes session's log position on each of several primaries that have the same system identifier.
+ * Another such primary may be a clone with its own writes, or may have taken over after a failover. So a write on one
+ * marks the positions on all others as outdated, until each is queried again.
  */
 export class InstancePositions {
-  /** An outdated position is kept as a lower bound: a primary may report a position before an asynchronous commit. */
+  /**
+   * The highest known log position on each primary. An outdated one is kept as a lower bound, because a primary may
+   * later report a position that precedes an asynchronous commit.
+   */
   readonly #highest = new Map<string, Position>()
   readonly #current = new Set<string>()
 
-  /** Undefined if the position is unknown or outdated, so that this primary must serve the read. */
+  /**
+   * Returns the session's log position on this primary. Undefined if it is unknown or outdated, in which case the
+   * primary itself must serve the read.
+   */
   of(instance: string): Position | undefined {
     return this.#current.has(instance) ? this.#highest.get(instance) : undefined
   }
 
-  /** Returns whether anything has changed. */
+  /** Records the session's current log position on a primary. Returns whether anything has changed. */
   record(instance: string, position: Position): boolean {
     const known = this.#highest.get(instance)
     const isNew = known === undefined || !isReached(position, known)
@@ -27,7 +38,7 @@ export class InstancePositions {
     return isNew || !wasCounting
   }
 
-  /** Returns whether anything has changed. */
+  /** Marks the log positions that `isOutdated` selects as outdated. Returns whether anything has changed. */
   markOutdated(isOutdated: (instance: string, position: Position) => boolean): boolean {
     const before = this.#current.size
     for (const instance of this.#current)
@@ -35,7 +46,10 @@ export class InstancePositions {
     return this.#current.size < before
   }
 
-  /** Encodes the positions for the cookie. `common` is the database's position, which precedes these parts. */
+  /**
+   * Encodes each primary's log position for the session cookie. `common` is the position that the cookie records for
+   * the database as a whole; a position equal to it is omitted.
+   */
   parts(common: Position): readonly string[] {
     return [...this.#highest].map(([instance, position]) => {
       const isCommon = position.epoch === common.epoch && position.at === common.at

@@ -3,7 +3,7 @@ import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
 import { SpeculativeReads, type SpeculativeResult } from './speculative-reads.ts'
 
-/** A connection, with the report that its server gave when it was opened. */
+/** A database connection, with the role and log position that its server reported when the connection was opened. */
 export interface ServerConnection<Client extends object> {
   readonly client: Client
   readonly report: ServerReport
@@ -11,8 +11,8 @@ export interface ServerConnection<Client extends object> {
 }
 
 /**
- * Called once. Reads use callbacks instead of promises, because each of the layers between the pool and its caller
- * would add a promise.
+ * A completion callback, which is called once. Reads use callbacks instead of promises, because each of the layers
+ * between the pool and its caller would add a promise.
  */
 export type Done<Result> = (error: unknown, result?: Result) => void
 
@@ -22,33 +22,36 @@ export type Run<Client, Result> = (client: Client, done: Done<Result>) => void
 export interface Read<Client, Result> {
   readonly run: Run<Client, Result>
   /**
-   * The same read, pipelined after a check that the replica has reached `at`. Undefined if the driver cannot pipeline
-   * it.
+   * Builds a variant of the read that is sent in one round trip with a check that the replica has replayed log position
+   * `at`. Undefined if the driver cannot pipeline it.
    */
   readonly speculative?: (client: Client, at: bigint) => Run<Client, SpeculativeResult<Result>> | undefined
   /**
-   * Called after the primary has served the read: whether the statement may have written, so that the session must
-   * record the position.
+   * Whether the statement may have written, so that the session must record the primary's log position. Called after
+   * the primary has served the read.
    */
   readonly mayWrite: () => boolean
 }
 
-/** A replica did not reach a position in time. With `busy`, its connection is still waiting for a response. */
+/**
+ * The result of a read whose replica did not replay the required log position in time. `busy` also means that the
+ * connection is still waiting for a response.
+ */
 export type TooOld = 'too-old' | 'busy'
 
-/** One server with its connections. */
+/** One database server, primary or replica, with its connection pool. */
 export abstract class PooledServer<Client extends object> {
   /** Host, port and database, without credentials. */
   readonly name: string
   readonly probe: Probe
-  /** Reads served since this object was created. */
+  /** The number of reads served since this object was created. */
   reads = 0
   failed = 0
-  /** Reads that gave up waiting for this server to reach their position. */
+  /** The number of reads that gave up waiting for this replica to replay their session's writes. */
   tooOld = 0
-  /** Reads that required a later position than the last known one. */
+  /** The number of reads that required a later log position than this replica was known to have replayed. */
   asked = 0
-  /** Reads that needed an extra round trip to learn this server's position. */
+  /** The number of reads that needed an extra round trip to learn this replica's replay position. */
   waited = 0
   /** The error of the latest probe, if it failed. */
   problem: Error | undefined
@@ -62,11 +65,11 @@ export abstract class PooledServer<Client extends object> {
     this.#speculative = new SpeculativeReads(probe)
   }
 
-  /** With `isToEnd`, the connection is closed instead of reused. */
+  /** Returns a connection to the pool. With `isToEnd`, it is closed instead of reused. */
   abstract release(client: Client, isToEnd?: boolean): void
   /** Checks out a connection from the pool. */
   protected abstract checkOut(done: Done<Client>): void
-  /** Queries the server's report on this connection. */
+  /** Queries the server's replication role and log position on this connection. */
   protected abstract identify(client: Client): Promise<ServerReport>
   protected abstract end(): Promise<void>
 
@@ -74,7 +77,10 @@ export abstract class PooledServer<Client extends object> {
     return this.#running.size
   }
 
-  /** `known` is the server's latest report. Connections opened while it had a different role are closed. */
+  /**
+   * Checks out a connection. `known` is the server's latest status; connections that were opened while the server had a
+   * different replication role are closed.
+   */
   connect(known: ServerReport | undefined, done: Done<ServerConnection<Client>>): void {
     this.checkOut((error, client) => {
       if (client === undefined) return done(error)
@@ -88,7 +94,7 @@ export abstract class PooledServer<Client extends object> {
     })
   }
 
-  /** Runs the read once this replica has reached `at`, waiting at most `waitMs`. */
+  /** Runs the read once this replica has replayed log position `at`, waiting at most `waitMs`. */
   read<Result extends object>(
     client: Client,
     read: Read<Client, Result>,
@@ -131,8 +137,8 @@ export abstract class PooledServer<Client extends object> {
   }
 
   /**
-   * Tracks the read so that it can be failed if the server stops responding. It has no side effects, so it can be
-   * retried elsewhere.
+   * Runs a read and tracks it, so that it can be failed if the server stops responding. A read has no side effects, so
+   * it can then be retried on another server.
    */
   #run<Result>(client: Client, run: Run<Client, Result>, done: Done<Result>): void {
     const end: Done<Result> = (error, result) => {

@@ -1,4 +1,4 @@
-/** A position in a primary's log. */
+/** A position in a primary's replication log (PostgreSQL's WAL or MariaDB's binary log). */
 export interface Position {
   /**
    * Increases whenever another server becomes the primary. Positions in different epochs are not comparable, because

@@ -8,23 +8,25 @@ export const PROBE_TIMEOUT_MS = 1_000
 
 export type Row = Readonly<Record<string, unknown>>
 
-/** A connection used only for probe queries. */
+/** A connection used only for status queries, such as a server's role and replay position. */
 export interface ProbeConnection {
   rows(text: string): Promise<readonly Row[]>
   end(): void
 }
 
-/** The probe queries of one dialect. Each returns one row. */
+/** The status queries of one SQL dialect, which ask a server for its role and log position. Each returns one row. */
 export interface ProbeQueries {
   readonly report: string
   readonly readReport: (row: Row) => ServerReport
   /** A query for a replica's replay position. */
   readonly position: string
-  /** Returns undefined if the server is no longer a replica. */
+  /**
+   * Parses the replay position from the result of `position`. Returns undefined if the server is no longer a replica.
+   */
   readonly readPosition: (row: Row) => bigint | undefined
   /**
-   * A statement that returns when the replica reaches `at`, or after `waitMs`. Undefined if the report shows that the
-   * server has no such statement.
+   * Builds a statement that returns when the replica has replayed log position `at`, or after `waitMs`. Undefined if
+   * the server's status row shows that it has no such statement.
    */
   readonly wait?: (report: Row, at: bigint, waitMs: number) => string | undefined
 }
@@ -40,8 +42,8 @@ export class Probe {
   readonly #connect: (onEnd: () => void) => Promise<ProbeConnection>
   #connection: Promise<ProbeConnection> | undefined
   /**
-   * A position that the replica is known to have replayed. Reset with the connection, because a restarted server may be
-   * behind it.
+   * A log position that the replica is known to have replayed. It is reset on reconnecting, because a restarted server
+   * may be behind it.
    */
   #replayedAt = -1n
   readonly #waiting = new Set<Waiter>()
@@ -58,8 +60,8 @@ export class Probe {
   }
 
   /**
-   * Fails immediately while too many queries are queued for an unresponsive server, because each would wait for all
-   * earlier ones.
+   * Queries the server's replication role and log position. Fails immediately while too many queries are queued for an
+   * unresponsive server, because each would wait for all earlier ones.
    */
   async report(): Promise<ServerReport> {
     if (this.#failure !== undefined && this.#pendingQueries >= PENDING_QUERIES_MAX) throw this.#failure
@@ -97,7 +99,10 @@ export class Probe {
     })
   }
 
-  /** Call this for each new connection: the server may have restarted at an earlier position. */
+  /**
+   * Forgets the cached replay position. Call it for each new connection: the server may have restarted at an earlier
+   * one.
+   */
   resetPosition(): void {
     this.#replayedAt = -1n
   }
@@ -147,7 +152,8 @@ export class Probe {
   }
 
   /**
-   * Waits on the server if it supports that, so that the pause ends as soon as the first waiter's position is reached.
+   * Pauses between two polls of the replay position. If the server can wait for a log position itself, the pause runs
+   * there, so that it ends as soon as the first waiter's position is replayed.
    */
   #pause(pauseMs: number): Promise<unknown> {
     const [first] = this.#waiting

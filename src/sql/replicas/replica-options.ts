@@ -46,7 +46,7 @@ interface Expected {
   readonly database: string
   readonly isAddress: (url: string) => boolean
   readonly advice: string
-  /** Keys of `pool` that specify a server address. */
+  /** The keys of the `pool` option that specify a server address. */
   readonly addressOptions: readonly string[]
 }
 

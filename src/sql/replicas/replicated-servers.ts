@@ -18,7 +18,10 @@ const POLL_MS = 1_000
 /** Polling stops when the servers have been unused for this long. */
 const IDLE_MS = 5_000
 const RETRY_DELAY_MS = 50
-/** Larger than any number of in-flight reads, so that a lagging replica always ranks last. */
+/**
+ * Added to a lagging replica's count of in-flight reads when replicas are ranked. It exceeds any real count, so a
+ * replica that lacks the session's writes always ranks last.
+ */
 const LAG_PENALTY = 1e6
 /** Maximum attempts of a read on the primary when its connections break. */
 const READ_ATTEMPTS_MAX = 3
@@ -73,7 +76,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   protected abstract isBroken(error: unknown): boolean
   protected abstract isFinal(error: unknown): boolean
   protected abstract isPermanent(error: unknown): boolean
-  /** The primary's position, which covers everything committed on this connection. */
+  /** Queries the primary's log position, which covers everything committed on this connection. */
   protected abstract positionOf(client: Client): Promise<bigint>
   /** Formats a position in the database's own notation. */
   protected abstract describe(position: Position): Pick<DatabaseServer, 'position' | 'timeline'>
@@ -85,7 +88,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return false
   }
 
-  /** Runs a read on a replica that has reached the session's position, or on the primary. */
+  /** Runs a read on a replica that has replayed the session's writes, or else on the primary. */
   read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     const { session } = this
     return this.#isReady
@@ -122,10 +125,11 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     throw new DureError('unavailable', `no primary was found among ${names}: ${problem}`, { retryable: true })
   }
 
-  /** Connects to a replica, regardless of the session's position. */
+  /** Connects to a replica, whether or not it has replayed the session's writes. */
   async connectReplica(): Promise<ServerConnection<Client>> {
     await this.ready()
-    // A replica that has just started replicating is discovered by the next poll.
+    // Keep trying for one poll interval, because a replica that has just started replicating shows up only in the next
+    // poll.
     const untilMs = performance.now() + POLL_MS
     for (;;) {
       for (const index of this.#candidates(undefined)) {
@@ -136,7 +140,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
           this.#recordFailure(server, error)
         }
       }
-      // The lag of such replicas cannot be measured, so `lagMs` could not be guaranteed on them.
+      // Fall back to the primary if replicas are excluded for not reporting a log position. Their lag cannot be
+      // measured, so `lagMs` could not be guaranteed on them.
       const isUnmeasured = this.all.some((_, index) => this.exclusionReason(index) === 'no-position')
       if (isUnmeasured) return this.connectPrimary()
       if (performance.now() >= untilMs || this.#closing !== undefined) break
@@ -149,7 +154,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     throw new DureError('unavailable', `no replica is available: ${reasons}`, { retryable: true })
   }
 
-  /** Sets a minimum position for all later reads, in every session. */
+  /** Sets a log position that a replica must have replayed to serve any later read, in every session. */
   requirePosition(position: Position): void {
     if (this.#floor === NO_POSITION || isLater(position, this.#floor)) this.#floor = position
   }
@@ -162,7 +167,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.table.exclusionReason(index, performance.now())
   }
 
-  /** Whether `ready` would return without waiting. */
+  /** Whether the servers have been polled recently enough that `ready` would return without waiting. */
   get #isReady(): boolean {
     const nowMs = performance.now()
     this.#usedAtMs = nowMs
@@ -200,7 +205,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #connect(index: number, done: Done<ServerConnection<Client>>): void {
     const known = this.table.reportOf(index)
     this.all[index]!.connect(known, (error, connected) => {
-      // The server has restarted since the last poll.
+      // If the new connection reports a different role than the last poll did, the server has restarted, so poll again
+      // now.
       if (connected && known && !isSameRole(connected.report, known)) void this.pollNow()
       done(error, connected)
     })
@@ -241,7 +247,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     })
   }
 
-  /** `settled` resolves when every server has responded or failed. */
+  /**
+   * Polls every server's status. `settled` resolves when every server has responded or failed, and `primary` resolves
+   * earlier if the primary responds.
+   */
   #pollAll(): { readonly primary: Promise<void>; readonly settled: Promise<void> } {
     const primary = withResolvers<void>()
     const polls = this.all.map(async (server, index) => {
@@ -268,13 +277,14 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /**
-   * The position that a replica must have reached for this session, or `primary` if only the primary may serve the
-   * read.
+   * The log position that a replica must have replayed to serve this session, or `primary` if only the primary may
+   * serve the read.
    */
   #requiredPosition(session: SqlSession): Position | undefined | 'primary' {
     const primary = this.table.primaryReport
     if (primary === undefined) {
-      // Without a primary the current epoch is unknown, so positions cannot be compared.
+      // No primary is known, so log positions cannot be compared: a failover may have made them invalid. A session that
+      // has written must therefore wait for a primary.
       const hasWritten = this.all.some((_, index) =>
         session.position(this.table.reportOf(index)?.system ?? ''),
       )
@@ -290,7 +300,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return position === NO_POSITION ? undefined : position
   }
 
-  /** The session may come from a process that has already written to a new primary, while the old one still answers here. */
+  /**
+   * Polls all servers if the session has written to a newer primary than the one this process knows. That happens after
+   * a failover, if another process has found the new primary while the old one still responds to this one.
+   */
   async #detectPromotion(session: SqlSession): Promise<void> {
     const primary = this.table.primaryReport
     if (primary === undefined || (session.position(primary.system)?.epoch ?? 0) <= primary.position.epoch)
@@ -302,8 +315,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /**
-   * At most two replicas that may serve the read, ranked first by having reached `need`, then by fewest in-flight
-   * reads.
+   * Returns at most two replicas that may serve the read. Those that have replayed log position `need` rank first, then
+   * those with the fewest in-flight reads.
    */
   #candidates(need: Position | undefined, nowMs = performance.now()): readonly number[] {
     const { all } = this
@@ -362,7 +375,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     }
   }
 
-  /** The hot path for reads, so it allocates only one promise. */
+  /**
+   * Runs a read on a replica, or calls the fallback if none can serve it. This is the hot path, so it allocates only
+   * one promise.
+   */
   #readFromReplicas<Result extends object>(
     need: Position | undefined,
     read: Read<Client, Result>,
@@ -434,7 +450,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     }
   }
 
-  /** Records the primary position that covers this session's commits. */
+  /** Records in the session the primary's log position that covers its commits, for read-your-writes. */
   recordWrite({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
     session.recordWrite(system, { epoch: position.epoch, at }, instance)
   }
@@ -451,5 +467,5 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 }
 
-/** The timer keeps the process alive, because a statement is waiting for it. */
+/** Sleeps. The timer is not unref'd, because a statement is waiting and the process must stay alive. */
 const pause = (delayMs: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, delayMs))

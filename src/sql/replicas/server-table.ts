@@ -1,10 +1,10 @@
 import type { LeftOut } from '../../ports/sql/database-server.ts'
 import { isReached, type Position } from './position.ts'
 
-/** An epoch that matches no primary. */
+/** The epoch number given to a replica that does not follow the current primary. It matches no primary's epoch. */
 const UNRELATED_EPOCH = -1
 
-/** A server's response to a probe. */
+/** A database server's replication role and log position, as its status query returned them. */
 export interface ServerReport {
   /** An identifier that a primary and all of its replicas share. */
   readonly system: string
@@ -15,11 +15,11 @@ export interface ServerReport {
   readonly isPrimary: boolean
   readonly position: Position
   /**
-   * For databases whose replicas do not report an epoch: a replica is in the primary's epoch if their lineages share an
-   * entry.
+   * Identifiers of the server's replication history, for databases whose replicas cannot report which primary's term
+   * (epoch) they are in. A replica follows the current primary if their lists share an entry.
    */
   readonly lineage?: readonly string[]
-  /** The epoch identifies a primary, but does not order promotions. */
+  /** Set if the epoch number only identifies a primary, and a higher one does not imply a later promotion. */
   readonly isUnordered?: true
   /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
   readonly hidesPosition?: true
@@ -32,8 +32,8 @@ interface Server {
   /** The server is known to hold everything committed before this time. */
   freshAtMs: number
   /**
-   * Why the server is not a replica of the current primary. Computed when a report arrives, because every read checks
-   * it.
+   * Why the server is not a replica of the current primary, if it is not. Computed when its status arrives, because
+   * every read checks it.
    */
   mismatch: LeftOut | undefined
 }
@@ -44,9 +44,9 @@ interface Sample {
 }
 
 /**
- * Determines the primary and the replicas that may serve reads, as a pure function of the reports. Lag is measured
- * against samples of the primary's position. The servers' own timestamps are useless when there are no writes or a
- * replica is partitioned.
+ * Determines the primary and the replicas that may serve reads, from the servers' status reports alone. Replication lag
+ * is measured against samples of the primary's log position, because the servers' own timestamps are useless when there
+ * are no writes or a replica is partitioned.
  */
 export class ServerTable {
   readonly #servers: readonly Server[]
@@ -66,8 +66,8 @@ export class ServerTable {
   }
 
   /**
-   * Undefined until a server reports that it is the primary. An unreachable primary keeps the role until another is
-   * found.
+   * The index of the primary, or undefined until a server reports that role. An unreachable primary keeps the role
+   * until another is found.
    */
   get primary(): number | undefined {
     return this.#primary
@@ -81,7 +81,10 @@ export class ServerTable {
     return this.#servers[index]!.report
   }
 
-  /** `sentAtMs` is when the probe was sent: the report covers at least everything committed before then. */
+  /**
+   * Records a server's status. `sentAtMs` is when the status query was sent: the reported log position covers at least
+   * everything that the server had committed before then.
+   */
   recordReport(index: number, report: ServerReport, sentAtMs: number): void {
     const server = this.#servers[index]!
     server.report = report
@@ -109,12 +112,15 @@ export class ServerTable {
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
 
-  /** How long ago the primary was at this replica's current position. */
+  /** Returns the replica's lag: how long ago the primary was at the log position that the replica has now replayed. */
   lagMs(index: number, nowMs: number): number {
     return nowMs - this.#servers[index]!.freshAtMs
   }
 
-  /** A promoted server has a later epoch than its predecessor, which may still claim to be the primary. */
+  /**
+   * Chooses the primary among the servers that claim that role. After a failover the old primary may still claim it,
+   * but the promoted server has a higher epoch number.
+   */
   #choosePrimary(): void {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined

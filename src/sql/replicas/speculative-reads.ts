@@ -1,20 +1,24 @@
 import type { Probe } from './probe.ts'
 
-/** A speculative read that takes longer may be a slow query or an unresponsive replica; the probe determines which. */
+/**
+ * If a read that was pipelined with a replay position check takes longer than this, the replica's position is queried
+ * on a separate connection, to distinguish a slow query from an unresponsive replica.
+ */
 const PROBE_AFTER_MS = 10
 const SKIPPED_MAX = 1_024
 
 /** The result of a read that was pipelined after a query for the replica's position. */
 export interface SpeculativeResult<Result> {
-  /** The replica's position before the read started. */
+  /** The replica's replay position before the read started. */
   readonly at: bigint | undefined
-  /** Undefined if the read must be repeated without speculation. */
+  /** The read's result. Undefined if the read must be repeated without pipelining. */
   readonly result: Result | undefined
 }
 
 /**
- * Saves the round trip for one replica's position by pipelining the read. A read that runs before the replica has
- * caught up is wasted, so each miss doubles the number of reads that check the position first.
+ * Saves a round trip to a replica by sending a read together with the query for its replay position, instead of after
+ * it. If the replica turns out to be behind, the read was wasted. Each such miss doubles the number of following reads
+ * that query the position first.
  */
 export class SpeculativeReads {
   readonly #probe: Probe
@@ -25,14 +29,18 @@ export class SpeculativeReads {
     this.#probe = probe
   }
 
-  /** Whether the next read should be speculative. */
+  /** Whether the next read should be sent together with the replay position query, instead of after it. */
   shouldSpeculate(waitMs: number): boolean {
     if (this.#toSkip === 0) return waitMs > PROBE_AFTER_MS
     this.#toSkip--
     return false
   }
 
-  /** The result, if the replica had reached `needed` before the read. After `too-old` the connection is still busy. */
+  /**
+   * Returns the result of a pipelined read if the replica had replayed log position `needed` before it ran. Otherwise
+   * returns `again` (repeat the read), or `too-old` if the replica did not catch up in time; the connection is then
+   * still busy.
+   */
   async validate<Result>(
     reading: Promise<SpeculativeResult<Result>>,
     needed: bigint,
@@ -50,7 +58,7 @@ export class SpeculativeReads {
       this.#penalty >>= 1
       return response.result ?? 'again'
     }
-    // Misses of concurrent reads count as one.
+    // The replica was behind, so pipeline fewer reads. Concurrent reads that miss together raise the backoff only once.
     if (this.#toSkip === 0) this.#toSkip = this.#penalty = Math.min(2 * this.#penalty + 1, SKIPPED_MAX)
     return response === undefined ? 'too-old' : 'again'
   }

@@ -2,14 +2,17 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { InstancePositions } from './instance-positions.ts'
 import { formatPosition, type Position, parsePosition } from './position.ts'
 
-/** Within the cookie size limit of browsers, and enough for 100 shards. */
+/** The maximum length of the session cookie. It is within the limit of browsers, and enough for 100 shards. */
 const COOKIE_LENGTH_MAX = 4_000
 const PART = /^([0-9a-z]{1,13})\.([0-9a-z]{1,7})\.([0-9a-z]{1,13})$/
 
-/** Real epochs start at 1. */
+/** The placeholder for an unknown log position. It matches no server, because real epochs start at 1. */
 const UNKNOWN: Position = { epoch: 0, at: 0n }
 
-/** The positions that one client has written or seen in each database. Its later reads are at least as recent. */
+/**
+ * A read-your-writes session: the log positions that one client has written or seen in each database. Its later reads
+ * are at least as recent.
+ */
 export class SqlSession {
   readonly #positions = new Map<string, Position>()
   readonly #instances = new Map<string, InstancePositions>()
@@ -32,14 +35,15 @@ export class SqlSession {
     }
   }
 
-  /** Whether a position has changed since the session was created. */
+  /** Whether any recorded log position has changed since the session was created. */
   get isChanged(): boolean {
     return this.#isChanged
   }
 
   /**
-   * With `instance`, the position on that primary. The epoch is 0 if the position is unknown, so that the primary must
-   * serve the read.
+   * Returns the log position that a replica of database `system` must have replayed to serve this session. With
+   * `instance`, it is the position on that particular primary. If the position is unknown, its epoch is 0, which forces
+   * the read to the primary.
    */
   position(system: string, instance?: string): Position | undefined {
     const position = this.#inDoubt.has(system) ? UNKNOWN : this.#positions.get(system)
@@ -47,20 +51,21 @@ export class SqlSession {
     return this.#instances.get(system)?.of(instance) ?? UNKNOWN
   }
 
-  /** The session may have written up to this position. */
+  /** Records that the session may have written up to this log position. */
   recordWrite(system: string, position: Position, instance?: string): void {
     if (this.#instances.get(system)?.markOutdated((other) => other !== instance)) this.#isChanged = true
     this.recordRead(system, position, instance)
   }
 
   /**
-   * Records the position at which the primary served a read. A position in another epoch replaces the known one. If
-   * that epoch has ended, the primary serves the next read.
+   * Records the log position at which the primary served a read. A position from another epoch (another primary's term)
+   * replaces the known one. If that epoch has ended, the primary serves the next read.
    */
   recordRead(system: string, position: Position, instance?: string): void {
     if (instance !== undefined) {
       const instances = this.#instancesOf(system)
-      // The replicas of an earlier primary may show writes that a failover has lost.
+      // Mark positions from before the last failover as outdated, because the replicas of an earlier primary may show
+      // writes that the failover has lost.
       if (instances.markOutdated((_, { epoch }) => epoch < position.epoch)) this.#isChanged = true
       if (instances.record(instance, position)) this.#isChanged = true
     }
@@ -71,7 +76,7 @@ export class SqlSession {
     this.#isChanged = true
   }
 
-  /** Records a write with an unknown outcome or position. The next read must go to the primary. */
+  /** Records a write whose outcome or log position is unknown, so that the session's next read goes to the primary. */
   markInDoubt(system: string): void {
     this.#inDoubt.add(system)
     this.#instances.get(system)?.markOutdated(() => true)
@@ -86,7 +91,8 @@ export class SqlSession {
         ...(this.#instances.get(system)?.parts(position) ?? []),
       ]
     })
-    // An oversized cookie would be ignored, so drop instance positions. The affected reads then go to the primaries.
+    // An oversized cookie would be ignored, so drop the per-primary positions, outdated ones first. The affected reads
+    // then go to the primaries.
     for (const mark of ['-', '_']) {
       if (parts.join('~').length > COOKIE_LENGTH_MAX) parts = parts.filter((part) => !part.startsWith(mark))
     }

@@ -24,7 +24,10 @@ export function addDecimals(one: unknown, other: unknown): string {
   return `${sum < 0n ? '-' : ''}${whole}${digits === 0 ? '' : `.${text.slice(-digits)}`}`
 }
 
-/** Scales both values to integers with the same number of decimal digits. */
+/**
+ * Converts two decimal values to integers by multiplying both by the same power of ten, whose exponent is also
+ * returned.
+ */
 function scaled(...values: readonly [unknown, unknown]): readonly [bigint, bigint, digits: number] {
   const parts = values.map((value) => {
     const found = /^(-?\d+)(?:\.(\d+))?$/.exec(String(value))

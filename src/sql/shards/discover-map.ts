@@ -4,7 +4,7 @@ import type { Departure } from './verify-move.ts'
 
 /** What a shard records about itself, read from one snapshot of its primary. */
 export interface ShardState {
-  /** The version of the map at which it last gained or lost slots. */
+  /** The version of the shard map in which this shard last gained or lost hash slots. */
   readonly version: number
   readonly slots: readonly number[]
   readonly departure: Departure | undefined
@@ -18,9 +18,11 @@ export const newestVersion = (states: ShardStates): number =>
   Math.max(0, ...[...states.values()].map(({ version }) => version))
 
 /**
- * The map that the shards describe, or the reason why they describe none. The result has a `move` if one was interrupted between its two commits.
+ * Reconstructs the shard map from the hash slots that each shard records as its own. Returns a string with the reason
+ * if those records are inconsistent. The map has a `move` if a move was interrupted between the commits on its two
+ * shards.
  *
- * A shard that was never used gets the slots that `stored` assigns to it, unless another shard owns them.
+ * A shard that was never used gets the slots that the `stored` map assigns to it, unless another shard owns them.
  */
 export function discoverMap(
   stored: ShardMap | undefined,
@@ -52,7 +54,8 @@ export function discoverMap(
   const move = interruptedMove(unowned, states)
   if (move === undefined)
     return `${unowned.length} of ${SLOTS} slots are on none of ${shards.join(', ')}. Name every shard that has rows, and check the addresses. If a rebalance was interrupted, call it again with the store that it used`
-  // Until the move is resolved, the source's version differs from the map's, so searches wait.
+  // Record the version before the interrupted move. The source shard's own version then differs from the map's, so
+  // cross-shard queries wait until the move is recovered.
   changedAt[move.from] = newest - 1
   return { ...known, version: newest - 1, slots: owners.map((owner) => owner ?? move.from), move }
 }

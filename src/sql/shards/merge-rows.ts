@@ -10,7 +10,9 @@ export type Compare = (one: Row, other: Row) => number
 
 /** How a kind of database compares the values of its types. */
 export interface ValueRules<Result extends ShardResult> {
-  /** Refuses a column whose order is not certain. */
+  /**
+   * Returns a comparator that sorts a column as the database does. Throws if that order cannot be reproduced reliably.
+   */
   readonly comparatorFor: (key: SortKey, results: readonly Result[], isBinary: boolean) => Compare
   readonly isNumber: (field: Result['fields'][number]) => boolean
 }
@@ -50,7 +52,7 @@ export function mergeRows<Result extends ShardResult>(
   return lists.reduce<Row[]>((merged, rows) => mergeSorted(merged, sorted(rows, compare), compare, limit), [])
 }
 
-/** A shard has usually sorted its rows, but a library may have reordered them. */
+/** Sorts one shard's rows unless they are already in order. They usually are, but a library may have reordered them. */
 const sorted = (rows: readonly Row[], compare: Compare): readonly Row[] =>
   rows.every((row, i) => i === 0 || compare(rows[i - 1]!, row) <= 0) ? rows : [...rows].sort(compare)
 
@@ -77,7 +79,7 @@ function combineRows<Result extends ShardResult>(
   const groups = new Map<string, Record<string, unknown>>()
   for (const row of rows) {
     const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
-    // 1.50 and 1.5 are one group.
+    // Build the group key with normalized numbers, so that 1.50 and 1.5 fall into the same group.
     const name = JSON.stringify(
       others.map(([column, value]) =>
         numbers.has(column) ? String(value).replace(/\.0+$|(\.\d*[1-9])0+$/, '$1') : value,
@@ -89,7 +91,7 @@ function combineRows<Result extends ShardResult>(
       continue
     }
     for (const [column, together] of combiners) {
-      // A shard without matching rows returns null.
+      // Skip nulls, which is what an aggregate returns on a shard without matching rows.
       const hasBoth = group[column] !== null && row[column] !== null
       group[column] = hasBoth ? together(group, row) : (group[column] ?? row[column])
     }

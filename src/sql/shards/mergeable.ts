@@ -25,7 +25,7 @@ export interface Grammar {
   readonly refine?: (plan: MergePlan, select: Select) => MergePlan
 }
 
-/** The parts of a statement that has passed the common checks. */
+/** A parsed select statement that has passed the merge checks common to all dialects. */
 export interface Select {
   readonly words: Words
   readonly clauses: ReadonlyMap<string, readonly Words[]>
@@ -68,7 +68,9 @@ export interface GroupAliases {
   readonly sources: Words
 }
 
-/** How to merge a statement's results, independent of its parameters and rows. */
+/**
+ * How to merge the results that the shards return for a statement. It does not depend on the parameters or the rows.
+ */
 export interface MergePlan {
   readonly keys: readonly SortKey[]
   /** The columns that the statement compares bytewise. */
@@ -76,13 +78,17 @@ export interface MergePlan {
   /** The expression of its `limit` clause. */
   readonly cut: Words | undefined
   readonly grouped: GroupAliases | undefined
-  /** Whether the statement divides. A database computes more digits of a quotient than it returns. */
+  /**
+   * Whether the statement contains a division. That matters for merging, because a database computes more digits of a
+   * quotient than it returns.
+   */
   readonly divides?: boolean
 }
 
 const PLANS_MAX = 1_000
 /**
- * Applications send few distinct statements. A cached plan is valid until the server's list of aggregates is refreshed.
+ * Caches merge plans by SQL text, because applications send few distinct statements. The outer key is the server's set
+ * of aggregate functions, so the plans are dropped when that set is reloaded.
  */
 const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, KnownPlan>>()
 
@@ -142,7 +148,10 @@ function checkResult(
   return plan
 }
 
-/** A row that does not come from a sharded table is produced by every shard, each from its own data. */
+/**
+ * Rejects a statement whose rows do not all come from a sharded table, because every shard would return its own copy of
+ * such rows.
+ */
 function checkSource(
   words: Words,
   combine: MergeOptions['combine'],
@@ -152,7 +161,8 @@ function checkSource(
   const ways = Object.values(combine ?? {})
   const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
   if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
-  // Repeated rows change neither `distinct` nor a minimum or maximum, provided that they are the same on every shard.
+  // Allow the duplicates if they cannot change the result. They affect neither `distinct` nor a minimum or maximum,
+  // provided that they are the same on every shard.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
   refuseMerge(
@@ -171,7 +181,7 @@ function planOf(
   isAggregate: IsAggregate,
   { wordsOf, fold, refine }: Grammar,
 ): MergePlan {
-  // A row keeps only the last of two columns with one name.
+  // Reject duplicate names among the compared columns, because a row object keeps only the last column of each name.
   const compared = combine === undefined ? keys.map(({ column }) => column) : names
   const folded = names.map(fold)
   const doubled = compared.map(fold).find((name) => folded.indexOf(name) !== folded.lastIndexOf(name))
@@ -189,7 +199,7 @@ function planOf(
     if (term.length === 1 && /^\d+$/.test(term[0]!)) return names[Number(term[0]) - 1]
     const name = names[folded.indexOf(unquoted(term.at(-1) ?? ''))]
     if (term.length === 1 && name !== undefined) return name
-    // With a `*`, positions in the select list differ from those in the result.
+    // If the select list has a `*`, its terms cannot be matched to result columns by position, so match by name.
     if (selected.some((each) => each.at(-1) === '*'))
       return term.length === 3 &&
         listed.some((each) => isSame(each, term) || isSame(each, [...term.slice(0, 2), '*'])) &&
@@ -230,7 +240,7 @@ function aliasesIn(
     .filter((term) => term.length === 1 && !/^\d+$/.test(term[0]!))
     .filter((term) => !listed.some((each) => isSame(withoutAlias(each), term)))
     .map(([word]) => unquoted(word!))
-    // A name that is not in the select list comes from its `*`.
+    // If the select list has a `*`, a name that it does not mention is a table column from that `*`, not an alias.
     .filter((name) => !hasStar || listed.flat().map(unquoted).includes(name))
   if (aliases.length === 0) return undefined
   return {

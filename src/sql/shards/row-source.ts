@@ -9,7 +9,10 @@ const GENERATOR = /^(generate_(series|subscripts)|unnest|jsonb?_\w+|regexp_\w+|s
 const AFTER_FROM = /^(where|group|order|limit|window)$/
 
 export interface RowSourceRules {
-  /** The `tables` of the last `rebalance`. A table that is not listed counts as sharded. */
+  /**
+   * The `tables` argument of the last `rebalance`, which says which tables are sharded. An unlisted table counts as
+   * sharded.
+   */
   readonly tables: ShardTables | undefined
   readonly fold: (name: string) => string
   /** Whether the unmatched rows of an outer join, which every shard adds, leave the result unchanged. */
@@ -60,7 +63,7 @@ export function hasShardedSource(words: Words, { tables, fold, ignoresUnmatched 
     if (first === 'lateral' || first === 'only') return ofItem(rest, named)
     const isQualified = rest[0] === '.'
     const name = plain(isQualified ? String(rest[1]) : first)
-    // Any other function may read a sharded table.
+    // A function in `from` counts as sharded, because it may read a sharded table, unless it is a built-in generator.
     if (Array.isArray(rest[isQualified ? 2 : 0])) return !GENERATOR.test(name)
     const qualified = `${plain(first)}.${name}`
     if (isQualified) return keys.get(keys.has(qualified) ? qualified : name) !== null

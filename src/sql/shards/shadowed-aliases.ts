@@ -6,7 +6,7 @@ import { refuseMerge } from './refuse-merge.ts'
  * tables.
  */
 export function refuseShadowed({ aliases, sources }: GroupAliases, found: readonly string[]): void {
-  // A subquery names its columns in the statement itself.
+  // Also treat the words of subqueries as column names, because a subquery's columns are not in the catalog.
   const written = sources.filter(
     (_, i) => sources[i + 1] === '(' || !['from', 'join'].includes(sources[i - 1]!),
   )

@@ -10,21 +10,24 @@ import type { ShardTables } from './shard-options.ts'
 
 export const SLOTS = 1_024
 
-/** An ID's slot never changes, but the slot may move to another shard. */
+/**
+ * Hashes an ID to its slot, the unit in which rows are assigned to shards. An ID's slot never changes, but the slot may
+ * move to another shard.
+ */
 export const slotOf = (id: string): number => hashText(id) % SLOTS
 
-/** Validates an ID from the application and returns its slot. */
+/** Validates an ID from the application and returns its hash slot. */
 export function checkedSlotOf(id: string | number | bigint): number {
   if (!['string', 'number', 'bigint'].includes(typeof id))
     refuseArgument(`the id is ${described(id)}`, 'pass a string or a number')
   return slotOf(String(id))
 }
 
-/** The key under which a session stores its position in a shard's database. */
+/** The key under which a read-your-writes session stores its log position for one shard's database. */
 export const systemOfShard = (system: string, shard: string): string =>
   hashText(`${system}/${shard}`).toString(36)
 
-/** Slots that are moving from one shard to another. */
+/** Hash slots whose rows are moving from one shard to another. */
 export interface SlotMove {
   readonly from: string
   readonly to: string
@@ -32,16 +35,19 @@ export interface SlotMove {
 }
 
 export interface ShardMap {
-  /** Increases with each move. */
+  /** The shard map's version, which increases with each move of rows between shards. */
   readonly version: number
-  /** The owner of each slot. */
+  /** The name of the shard that owns each hash slot, indexed by slot number. */
   readonly slots: readonly string[]
-  /** For each shard, the version at which it last gained or lost slots. */
+  /** For each shard, the map version at which it last gained or lost hash slots. */
   readonly changedAt: Readonly<Record<string, number>>
-  /** For each shard, its log position after that change: the epoch, and the offset as a string. */
+  /**
+   * For each shard, its primary's log position after it last gained or lost hash slots: the epoch, and the offset as a
+   * string.
+   */
   readonly places: Readonly<Record<string, readonly [epoch: number, at: string]>>
   readonly move?: SlotMove
-  /** The `tables` of the last `rebalance`. */
+  /** The `tables` argument of the last `rebalance`, which names the shard key column of each table. */
   readonly tables?: ShardTables
 }
 
@@ -66,7 +72,7 @@ export const firstMap = (shards: readonly string[]): ShardMap => ({
   places: {},
 })
 
-/** The moves that bring `map` to the assignment of `placeSlots`. */
+/** Computes the moves that turn `map` into the consistent-hashing assignment of slots to `shards`. */
 export function movesTo(map: ShardMap, shards: readonly string[]): readonly SlotMove[] {
   const moves = new Map<string, { from: string; to: string; slots: number[] }>()
   for (const [slot, to] of placeSlots(shards).entries()) {
@@ -81,7 +87,7 @@ export function movesTo(map: ShardMap, shards: readonly string[]): readonly Slot
 
 /** The shard map in the store. It is only a routing hint: each shard records which slots it owns. */
 export class ShardMaps {
-  /** The key under which a session stores the map version of its latest write. */
+  /** The key under which a read-your-writes session stores the shard map version that routed its latest write. */
   readonly system: string
   readonly #store: KeyValueStore
   readonly #key: Uint8Array
@@ -99,7 +105,10 @@ export class ShardMaps {
     return value && { map: JSON.parse(text(value)), version }
   }
 
-  /** Replaces the map that was read. Undefined if another process has changed it since. */
+  /**
+   * Replaces the `stored` shard map with compare-and-set. Returns undefined if another process has changed it
+   * meanwhile.
+   */
   async replace(stored: StoredMap | undefined, map: ShardMap): Promise<StoredMap | undefined> {
     try {
       const ifVersion = stored?.version ?? absent

@@ -40,7 +40,9 @@ export function checkShards(shards: unknown, scheme: string): void {
   )
 }
 
-/** Every table must be listed, because a forgotten one would leave its rows behind. */
+/**
+ * Throws unless `tables` lists every table in the database, because a move would leave a forgotten table's rows behind.
+ */
 export function checkTablesNamed(tables: ShardTables, found: readonly string[]): void {
   const forgotten = found.filter((name) => !(name in tables))
   const missing = Object.keys(tables).filter((name) => !found.includes(name))

@@ -9,8 +9,8 @@ import type { ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
 /**
- * How long a statement waits for moving rows. They are normally unavailable only briefly, but stay so if the moving
- * process has crashed.
+ * How long a statement waits for rows that are moving between shards. They are normally unavailable only briefly, but
+ * stay unavailable if the process that was moving them has crashed.
  */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
@@ -24,7 +24,7 @@ export interface ShardDependencies extends DatabaseDependencies {
 
 export interface MoveContext extends SlotMove {
   readonly tables: ShardTables
-  /** The map version after the move. */
+  /** The shard map version after the move. */
   readonly version: number
 }
 
@@ -38,31 +38,36 @@ export function refuseUnowned({ from, to }: SlotMove): never {
 /** The operations that a dialect provides to the router. */
 export interface ShardDialect {
   readonly shards: readonly string[]
-  /** Creates Dure's tables on a shard that lacks them, and returns the position from which replicas have them. */
+  /**
+   * Creates Dure's bookkeeping tables on a shard that lacks them, and returns the log position that a replica must have
+   * replayed to have them.
+   */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
   readonly requirePosition: (shard: string, position: Position) => void
-  /** Undefined for a shard that was never prepared. */
+  /** Reads which hash slots a shard owns. Undefined for a shard that does not have Dure's bookkeeping tables yet. */
   readonly inspect: (shard: string) => Promise<ShardState | undefined>
-  /** Refuses schemas that the move could not copy exactly. */
+  /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
   readonly check: (moving: MoveContext) => Promise<void>
-  /** Makes sure that one of the two shards owns the slots of a move that may have been interrupted. */
+  /**
+   * Recovers a move that may have been interrupted, so that either its source or its target shard owns its hash slots.
+   */
   readonly recover: (moving: MoveContext) => Promise<void>
-  /** Moves the slots, and returns the log positions of both databases afterwards. */
+  /** Moves the hash slots and their rows, and returns the log positions of both databases afterwards. */
   readonly move: (moving: MoveContext) => Promise<readonly [from: Position, to: Position]>
 }
 
-/** Tracks the owner of one slot for one connection. */
+/** Tracks which shard owns one hash slot, for one connection. */
 export interface SlotRoute {
   readonly shard: () => string
-  /** The version of the map that routed the slot to this shard. */
+  /** The version of the shard map according to which this shard owns the slot. */
   readonly version: () => number
-  /** Records in the session which map version it writes with. */
+  /** Records in the read-your-writes session which shard map version routed its write. */
   readonly recordWrite: () => void
-  /** Reloads the map after the shard has rejected a statement. */
+  /** Reloads the shard map after the shard has rejected a statement because it no longer owns the slot. */
   readonly refresh: () => Promise<void>
 }
 
-/** This process's copy of the shard map, and the sequence of a rebalance. Shared by all dialects. */
+/** Holds this process's copy of the shard map, and runs the steps of a rebalance. Shared by all SQL dialects. */
 export class ShardRouter {
   readonly #dialect: ShardDialect
   readonly #maps: ShardMaps
@@ -88,13 +93,14 @@ export class ShardRouter {
       shard: () => map.slots[slot]!,
       version: () => map.version,
       recordWrite: () => {
-        // Every process has at least version 1, so it need not be recorded.
+        // Shard map version 1 need not be recorded in the session, because every process has at least that version.
         if (map.version > 1)
           this.#sessions.current?.recordWrite(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
       },
       refresh: async () => {
         const nowMs = performance.now()
-        // A long time since the last refresh means that the previous wait succeeded, so this wait gets a new deadline.
+        // Start a new deadline for waiting on moving rows if the last map reload was long ago, because the earlier wait
+        // must then have succeeded.
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
@@ -103,7 +109,8 @@ export class ShardRouter {
   }
 
   /**
-   * Queries all shards under one map version. `query` returns undefined if its shard has gained or lost slots since.
+   * Queries all shards under one version of the shard map. `query` returns undefined if its shard has gained or lost
+   * hash slots since that version.
    */
   async queryAll<Result>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
@@ -134,8 +141,8 @@ export class ShardRouter {
   }
 
   /**
-   * Returns a map at least as recent as the one the session last wrote with. Otherwise a lagging replica of the former
-   * owner could serve a read without that write.
+   * Returns a shard map at least as recent as the one that routed the session's last write. With an older map, a
+   * lagging replica of the rows' former shard could serve a read without that write.
    */
   currentMap(): Promise<StoredMap> {
     this.#map ??= this.#read({ discovers: true })
@@ -164,7 +171,7 @@ export class ShardRouter {
     this.#maps.checkNamed(stored.map)
     await Promise.all(this.#dialect.shards.map((shard) => this.#prepare(stored.map, shard)))
     for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
-      // A drained shard may have been removed from the options.
+      // Skip a shard that is no longer configured, as can happen after all its rows were moved away.
       if (this.#dialect.shards.includes(shard))
         this.#dialect.requirePosition(shard, { epoch, at: BigInt(at) })
     }
@@ -172,9 +179,11 @@ export class ShardRouter {
   }
 
   /**
-   * Reads the stored map, and replaces it if it is missing or the shards are ahead of it. A concurrent move changes the stored map first, so the replacement then fails.
+   * Reads the shard map from the store, and rebuilds it from the shards' own records if it is missing or older than
+   * those. A concurrent move changes the stored map first, so the compare-and-set that replaces it then fails.
    *
-   * `isExclusive`: the caller holds the rebalance lock and no move is in flight, so every difference counts.
+   * With `isExclusive`, the caller holds the rebalance lock and no move is in flight, so the stored map is corrected
+   * whenever it differs from the shards' records.
    */
   async #discover({ isExclusive }: { readonly isExclusive: boolean }): Promise<StoredMap> {
     const { shards } = this.#dialect
@@ -186,7 +195,8 @@ export class ShardRouter {
       if (typeof found === 'string') {
         // Using the stored map is safe even if it is wrong, because the shards reject any misrouted statement.
         if (stored !== undefined && !isExclusive) return stored
-        // Another process is preparing new shards.
+        // If a map has been stored meanwhile, the shards disagreed only because another process was initializing them.
+        // Retry.
         if (stored === undefined && (await this.#maps.read()) !== undefined) continue
         throw new DureError('invalid', `the shards do not agree on a map: ${found}`)
       }
@@ -202,12 +212,15 @@ export class ShardRouter {
     return new Map(states.flatMap((state, i) => (state === undefined ? [] : [[shards[i]!, state] as const])))
   }
 
-  /** Resolves an interrupted move, and returns the map that the shards confirm. The caller holds the rebalance lock. */
+  /**
+   * Recovers an interrupted move between shards, and returns the shard map that the shards' own records confirm. The
+   * caller holds the rebalance lock.
+   */
   async #resolve(tables: ShardTables): Promise<StoredMap> {
     const { map } = await this.#use(await this.#discover({ isExclusive: false }))
     const version = map.version + 1
-    // Recovery is skipped in two cases. The target may have been removed from the options, if it owns no slots. Or the
-    // shards are already past this move, and their staged rows belong to a later one.
+    // Recover the recorded move, except in two cases. The target shard may no longer be configured, which is possible
+    // if it owns no slots. Or the shards are already past this move, and their staging rows belong to a later one.
     if (
       map.move !== undefined &&
       this.#dialect.shards.includes(map.move.to) &&
@@ -227,12 +240,13 @@ export class ShardRouter {
     )
   }
 
-  /** Reloads the map after a shard has rejected a statement that was routed by `used`. */
+  /** Reloads the shard map after a shard has rejected a statement that was routed by the map `used`. */
   async #refresh(used: ShardMap, untilMs: number): Promise<ShardMap> {
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
     let { map } = await (this.#map = this.#read({ discovers: false }))
     const isLate = performance.now() >= untilMs
-    // The store may have been restored from a backup. During a move, the mover is about to write the map.
+    // If the stored map is no newer, rebuild it from the shards, because the store may have been restored from a
+    // backup. During a move, wait until the deadline first, because the moving process is about to write a new map.
     if (map.version <= used.version && (map.move === undefined || isLate))
       map = (await (this.#map = this.#read({ discovers: true }))).map
     if (!isLate || (map.version > used.version && map.move === undefined)) return map
@@ -260,7 +274,8 @@ export class ShardRouter {
     const { map } = stored
     const begun = await this.#replace(stored, { ...map, move: { from, to, slots } })
     const [left, arrived] = await this.#dialect.move(moving).catch(async (error: unknown) => {
-      // The caller needs the first error. If recovery fails too, the move stays in the map, and the next rebalance repeats it and reports why.
+      // Try to recover the failed move, but throw the original error. If recovery fails too, the move stays in the
+      // shard map, and the next rebalance repeats the recovery and reports why it fails.
       await this.#resolve(tables).catch(() => undefined)
       throw error
     })
@@ -276,11 +291,14 @@ export class ShardRouter {
         [to]: [arrived.epoch, String(arrived.at)],
       },
     })
-    // Another process may have discovered the result first.
+    // If storing the new map failed, another process may already have rebuilt it from the shards, so read it again.
     return done ?? this.#discover({ isExclusive: true })
   }
 }
 
-/** The parts of a map that decide where statements go and which ones are rejected. */
+/**
+ * Serializes the parts of a shard map that decide how statements are routed and rejected, so that two maps can be
+ * compared.
+ */
 const routingOf = ({ version, slots, changedAt, move }: ShardMap, shards: readonly string[]): string =>
   JSON.stringify([version, slots, shards.map((shard) => changedAt[shard] ?? 0), move?.to])

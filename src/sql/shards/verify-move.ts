@@ -2,18 +2,21 @@ import { DureError } from '../../foundation/errors.ts'
 import type { SlotMove } from './shard-map.ts'
 
 /**
- * The number of rows, and the sum of the first 60 bits of each row's MD5 in decimal. A sum ignores order and detects
- * duplicates.
+ * A summary of a set of rows, for verifying a move between shards: their number, and the sum of the first 60 bits of
+ * each row's MD5, in decimal. A sum ignores row order and detects duplicates.
  */
 export interface Digest {
   readonly count: number
   readonly checksum: string
 }
 
-/** The digest of each table, by table name. */
+/** The row count and checksum of each table, by table name. */
 export type Digests = Readonly<Record<string, Digest>>
 
-/** What the source commits together with the deletion, so that any process can verify and resolve the move later. */
+/**
+ * The record of a move that the source shard commits together with the deletion of the moved rows, so that any process
+ * can verify and recover the move later.
+ */
 export interface Departure {
   readonly version: number
   readonly to: string
@@ -45,7 +48,7 @@ export function verifyArrival(shard: string, expected: Digests, before: Digests,
   }
 }
 
-/** Every staged row must belong to a sharded table. */
+/** Throws unless every row in the staging table belongs to a table that is listed as sharded. */
 export function checkStagedTables(staged: readonly string[], sharded: readonly { name: string }[]): void {
   const missing = staged.find((table) => !sharded.some(({ name }) => name === table))
   if (missing === undefined) return
@@ -83,7 +86,7 @@ export function refuseSplitReference(child: string, parent: string, { from, to }
   )
 }
 
-/** Neither shard accepts the staged rows of an interrupted move. */
+/** Throws the error for an interrupted move whose rows neither the source nor the target shard accepts. */
 export function refuseRecovery({ from, to }: SlotMove, returning: unknown, forwarding: unknown): never {
   throw new DureError(
     'invalid',
@@ -92,7 +95,7 @@ export function refuseRecovery({ from, to }: SlotMove, returning: unknown, forwa
   )
 }
 
-/** Each entry of `problems` names a table and a remedy. */
+/** Throws if `problems` is not empty. Each entry names a table whose rows cannot be moved safely, and a remedy. */
 export function refuseSchema(shard: string, problems: readonly string[]): void {
   if (problems.length === 0) return
   throw new DureError('invalid', `rebalance can't move the tables of ${shard}:\n- ${problems.join('\n- ')}`)

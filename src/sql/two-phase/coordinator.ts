@@ -14,7 +14,10 @@ const TRANSACTIONS_MAX = 36 ** 6
 export interface TransactionHandle {
   readonly id: string
   readonly lease: Lease
-  /** Holds while the coordinator's row exists. Until then, recovery does not roll back its undecided transactions. */
+  /**
+   * A commit condition that holds while the coordinator's leased row exists in the store. As long as that row exists,
+   * recovery does not roll back the coordinator's undecided transactions.
+   */
   readonly isCoordinatorAlive: Comparison
 }
 
@@ -23,7 +26,10 @@ interface Registration extends Omit<TransactionHandle, 'id'> {
   transactionCount: number
 }
 
-/** Registers this process as a coordinator with one leased row, so a transaction needs no write before its decision. */
+/**
+ * Registers this process as a two-phase commit coordinator, with one leased row in the store that covers all its
+ * transactions. A transaction therefore needs no store write before its commit decision.
+ */
 export class Coordinator {
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -37,7 +43,8 @@ export class Coordinator {
   /** Allocates a transaction id. `storeId` is the prefix of all transaction ids of this store. */
   async begin(storeId: string): Promise<TransactionHandle> {
     const current = this.#registration
-    // If the registration failed, the transaction that started it has received the error. This one registers again.
+    // If the previous registration failed, ignore its error and register again. The transaction that started it has
+    // received that error.
     let registration = await current?.catch(() => undefined)
     if (
       registration === undefined ||

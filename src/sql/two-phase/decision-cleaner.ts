@@ -3,7 +3,10 @@ import { type BlockContext, pause } from '../../blocks/core/block-context.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 
-/** No caller waits for the deletion, and a whole batch costs only one commit. */
+/**
+ * How long decision rows are collected before they are deleted together. No caller waits for the deletion, and a whole
+ * batch costs only one commit.
+ */
 const BATCH_DELAY_MS = 500
 const REMOVE_TIMEOUT_MS = 5_000
 
@@ -40,7 +43,7 @@ export class DecisionCleaner {
       if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#closing.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
-      // Not retried: recovery finishes the remaining rows.
+      // A failed deletion is not retried, because two-phase commit recovery cleans up the remaining decision rows.
       await store.commit({ operations }, { timeoutMs: this.#timeoutMs }).then(
         () => this.#task.succeeded(),
         (error: unknown) => this.#task.failed(error),

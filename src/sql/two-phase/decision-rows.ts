@@ -8,10 +8,16 @@ import type { Version } from '../../ports/key-value/version.ts'
 const KEY_PREFIX = '+two-phase\0'
 /** The prefix of every store id, and therefore of every transaction id. */
 export const ID_PREFIX = 'dure-'
-/** The row with the id that distinguishes the branches of this store from those of other stores in a database. */
+/**
+ * The key of the row that holds this store's id. The id distinguishes this store's prepared transactions from those of
+ * other stores that use the same database.
+ */
 export const STORE_ID_KEY: Uint8Array = utf8(TWO_PHASE_NAME)
 
-/** The ids of the stores that this one was restored from. Their transactions are finished only on operator request. */
+/**
+ * Returns the ids of the stores from whose backups this one was restored. Their two-phase transactions are committed or
+ * rolled back only when an operator requests it.
+ */
 export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {
   const names: string[] = []
   for await (const { value } of store.range(prefixRange(utf8(INHERITED_TWO_PHASE_NAMES)), options))
@@ -41,13 +47,16 @@ export const decisionKey = (id: string): Uint8Array => utf8(KEY_PREFIX + id)
 
 const NUMBER_DIGITS = 6
 
-/** `coordinator` is unique among all processes that have used the store. An id has at most 29 characters. */
+/**
+ * Builds a transaction id of at most 29 characters. `coordinator` is a name that is unique among all processes that
+ * have used the store.
+ */
 export const transactionId = (coordinator: string, number: number): string =>
   coordinator + number.toString(36).padStart(NUMBER_DIGITS, '0')
 
 /**
- * The fencing row of a coordinator. It is attached to the coordinator's lease and compared by every decision, so no
- * decision can be written once it is gone.
+ * The key of a coordinator's fencing row. The row is attached to the coordinator's lease, and every commit decision is
+ * written on condition that it is unchanged, so no decision can be written once it is gone.
  */
 export const coordinatorKey = (coordinator: string): Uint8Array =>
   utf8(`${KEY_PREFIX}at-work\0${coordinator}`)
@@ -64,7 +73,10 @@ export const decodeDecision = (id: string, bytes: Uint8Array): Decision =>
     (row) => STATES.includes(row.state) && Array.isArray(row.databases),
   )
 
-/** Returns undefined for a malformed row. Its transaction is left alone, because it may have been committed. */
+/**
+ * Decodes a decision row, or returns undefined if it is malformed. Recovery then leaves its transaction alone, because
+ * it may have been committed.
+ */
 export function tryDecodeDecision(
   id: string,
   bytes: Uint8Array,

@@ -5,7 +5,7 @@ import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import { decisions, ID_PREFIX, inheritedNames, STORE_ID_KEY } from './decision-rows.ts'
 import { branchId, type FinishOptions, listAbandoned } from './pending-branches.ts'
 
-/** A transaction that is not finished in all of its databases. */
+/** A two-phase transaction that has not yet been committed or rolled back in all of its databases. */
 export interface PendingTransaction {
   readonly id: string
   readonly state: 'open' | 'commit' | 'abort' | 'undecided' | 'other-store' | 'restored'
@@ -13,7 +13,10 @@ export interface PendingTransaction {
   readonly atMs?: number
 }
 
-/** Lists the unfinished transactions in the store, and the prepared branches in `databases` that have no row there. */
+/**
+ * Lists the unfinished two-phase transactions: those with a decision row in the store, and those that are prepared in
+ * `databases` but have no such row.
+ */
 export async function listPending(
   { store, runtime }: BlockContext,
   databases: ReadonlyMap<string, JoinableDatabase>,

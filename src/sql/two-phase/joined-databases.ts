@@ -30,7 +30,10 @@ import { withBranches } from './with-branches.ts'
 const NAME_CHARACTERS_MAX = 31
 const RECOVERY_INTERVAL_MS = 2_000
 const RETRY_DELAY_MS = 500
-/** A transaction that takes longer than this to prepare gets an `open` row, and is then listed as pending. */
+/**
+ * If preparing a transaction takes longer than this, a row with the state `open` is written to the store, so that
+ * operators see the transaction listed as pending.
+ */
 const SLOW_MS = 1_000
 
 type Outcome = 'commit' | 'abort' | 'unknown'
@@ -80,7 +83,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     for (const name of this.#databases.keys()) {
       checkResourceName('database', name, NAME_CHARACTERS_MAX)
     }
-    // A crashed process may have left rows locked, so recovery must not wait for a new transaction.
+    // Start recovery now instead of at the first transaction, because a crashed process may have left rows locked.
     this.#recovery = this.#startRecovery()
   }
 
@@ -118,7 +121,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       throw failed.reason
     }
     await this.#decide(handle, version)
-    // Recovery finishes the branches of databases that are unreachable now.
+    // Delete the decision row only if every database has committed. Otherwise recovery needs it to finish the rest.
     if (await this.#finish(id, 'commit')) this.#cleaner.remove(id)
     return result
   }
@@ -151,7 +154,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     })
     const recover = ({ signal }: Claim) => this.#recover(task, signal)
     const candidate = elect(this.#context, this.#session, `dure-databases/${name}`, recover, {}, task)
-    // `dure.close` resigns without waiting for a round, because any number of processes may run one concurrently.
+    // On `dure.close`, resign from the recovery election without waiting for a running recovery pass. That is safe
+    // because any number of processes may run recovery concurrently.
     const close = () => candidate.close({ timeoutMs: 0 })
     const resigning = { close, [Symbol.asyncDispose]: close }
     const { closables } = monitorOf(this.#context)
@@ -163,7 +167,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return candidate
   }
 
-  /** Returns the id of the store, which it creates if there is none. */
+  /** Returns the id of the store, which prefixes all transaction ids. Creates the id if the store has none yet. */
   #loadStoreId(): Promise<string> {
     const { runtime, store } = this.#context
     const load = async (): Promise<string> => {
@@ -182,7 +186,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return this.#storeId
   }
 
-  /** Begins all branches concurrently. Those that have begun are added to `branches` even if another one fails. */
+  /**
+   * Begins the transaction in all databases concurrently. Each branch that has begun is added to `branches`, even if
+   * another one fails.
+   */
   async #beginAll(id: string, branches: Map<Name, SqlBranch>): Promise<void> {
     const begun = await Promise.allSettled(
       [...this.#databases].map(async ([name, database]) => {
@@ -195,14 +202,16 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * Writes an `open` row if preparing is slow. The returned function stops the timer, and returns the row's version.
+   * Starts a timer that records the transaction in the store as `open` if preparing is slow. The returned function
+   * stops the timer, and returns the version of that row.
    */
   #recordWhenSlow({ id, lease }: TransactionHandle): () => Promise<Version> {
     const { store, runtime } = this.#context
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
       const recorded = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
-      // If the row was written but the response was lost, the decision fails its comparison and all branches roll back.
+      // If this write fails, keep the version `absent`. Should the row exist after all, because only the response was
+      // lost, the conditional write of the commit decision fails and all databases roll back.
       version = recorded.then(
         (written) => {
           this.#writes.succeeded()
@@ -221,8 +230,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * Writes the commit decision, which is the commit point. Recovery presumes an abort only after the coordinator's row
-   * is gone, and then the comparison in this write fails.
+   * Writes the commit decision to the store, which is the commit point. Recovery presumes an abort only after the
+   * coordinator's leased row is gone, and this write is conditional on that row, so the two cannot conflict.
    */
   async #decide(handle: TransactionHandle, version: Version): Promise<void> {
     const { store, runtime } = this.#context
@@ -251,9 +260,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * Resolves a decision write with an unknown outcome. The write can still commit until its row changes. A missing row
-   * can also mean that recovery has committed the transaction and the row has expired. That is ruled out only if the
-   * coordinator's row still exists and the decision is recent by the clock of this process.
+   * Finds out whether the transaction committed, after the write of its commit decision ended with an unknown outcome.
+   * That write can still succeed until the decision row changes. A missing row can also mean that recovery has
+   * committed the transaction and the row has expired. That is ruled out only if the coordinator's leased row still
+   * exists and the decision is recent by the clock of this process.
    */
   async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context
@@ -272,7 +282,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       } catch (error) {
         this.#writes.failed(error)
         if (handle.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
-        // No backoff: rows are locked in every database meanwhile.
+        // Retry at a fixed interval without backoff, because the transaction's rows stay locked in every database
+        // meanwhile.
         await sleep(runtime, RETRY_DELAY_MS)
       }
     }
@@ -294,25 +305,32 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     void this.#recordAbort(handle, isFinished)
   }
 
-  /** Records the abort for recovery, which handles unreachable databases and branches that are prepared late. */
+  /**
+   * Writes the abort decision to the store, so that recovery rolls the transaction back in databases that are
+   * unreachable now or that finish preparing late.
+   */
   async #recordAbort({ id, lease }: TransactionHandle, isFinished: boolean): Promise<void> {
     const { store } = this.#context
     const row = this.#decision(isFinished ? 'undone' : 'abort')
-    // Once the lease is lost, recovery presumes the abort without this row.
+    // Stop retrying when the coordinator's lease is lost, because recovery then presumes an abort even without this
+    // row.
     await this.#writes.retryUntilAborted(lease.signal, () =>
       store.put(decisionKey(id), row, isFinished ? { ttlMs: DONE_TTL_MS } : {}),
     )
   }
 
-  /** Polls at a fixed interval, also after errors: rows stay locked until it succeeds. */
+  /**
+   * Runs two-phase commit recovery in a loop. The interval is fixed, even after errors, because rows stay locked until
+   * recovery succeeds.
+   */
   async #recover(task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { store, runtime } = this.#context
     const onMalformed = logMalformed(this.#context, this.#where)
     let before = new Set<string>()
     while (!signal.aborted) {
       const seen = new Set<string>()
-      // A transaction is due when it is seen in two consecutive rounds. Most are finished by their coordinator before
-      // that.
+      // Recover a transaction only once it has been seen in two consecutive passes, because most are finished by their
+      // own coordinator before that.
       const isDue = (id: string): boolean => seen.add(id) && before.has(id)
       const errors: unknown[] = []
       const onError = (database: string, cause: unknown): void => {

@@ -17,8 +17,9 @@ import {
 } from './decision-rows.ts'
 
 /**
- * How long the row of a finished transaction is kept. A coordinator that is resolving an unknown outcome treats a
- * missing row as an abort for only half this time, so it never mistakes an expired row for one.
+ * How long the decision row of a finished transaction is kept. A coordinator that does not know whether its decision
+ * was written treats a missing row as an abort for only half this time, so it never mistakes an expired row for an
+ * abort.
  */
 export const DONE_TTL_MS = 60 * 60_000
 const CONCURRENCY = 16
@@ -28,7 +29,9 @@ type Databases = ReadonlyMap<string, JoinableDatabase>
 /** The id under which a database knows its branch of a transaction. */
 export const branchId = (id: string, database: string): string => `${id}/${database}`
 
-/** Called with each error of a database. The other databases continue. */
+/**
+ * Called with each error from a database during commit, rollback or recovery. Work on the other databases continues.
+ */
 export type OnDatabaseError = (database: string, error: unknown) => void
 
 /** Commits or rolls back the branch in every database, and returns whether all of them succeeded. */
@@ -52,9 +55,12 @@ export async function finishAll(
 }
 
 export interface FinishOptions extends CallOptions {
-  /** Whether to finish a decided transaction in this round. By default, all are finished. */
+  /** Whether to commit or roll back a decided transaction in this recovery pass. By default, all of them are. */
   readonly isDue?: (id: string) => boolean
-  /** Finishes the transactions of this inherited store id instead of the store's own. */
+  /**
+   * The id of a store from whose backup this one was restored. If set, its transactions are recovered instead of this
+   * store's own.
+   */
   readonly inherited?: string | undefined
   readonly onError: OnDatabaseError
   readonly onMalformed: OnMalformed
@@ -73,12 +79,13 @@ export async function finishPending(
   const storeId = inherited ?? (await readStoreId(store, options))
   if (storeId === undefined) return
   const reachable = new Map(databases)
-  // Abandoned branches come first: they certainly hold locks, whereas most decided transactions have only left a row.
+  // First roll back the prepared transactions that can no longer commit. They certainly hold locks, whereas most
+  // decided transactions have left only their decision row behind.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
       const prepared = () =>
         database.branches.prepared(`${storeId}-`).catch((error: unknown) => {
-          // Otherwise every transaction of this round would wait for the timeout of this database.
+          // Skip this database for the rest of the recovery pass, or every transaction would wait for its timeout.
           reachable.delete(name)
           onError(name, error)
           return []
@@ -101,7 +108,8 @@ export async function finishPending(
       await store
         .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
         .catch((error: unknown) => {
-          // The coordinator has finished the transaction and deleted the row.
+          // Ignore a failed version check: the coordinator has finished the transaction itself and deleted the decision
+          // row.
           if (!hasCode(error, 'comparison-failed')) throw error
         })
     },
@@ -163,12 +171,16 @@ async function findAbandoned(
   const abandoned: string[] = []
   while (ids.length > 0)
     abandoned.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
-  // Lists the branches again, because a decision row is also missing if its transaction has just finished.
+  // Keep only the transactions that are still prepared, because a decision row is also missing if its transaction has
+  // just finished.
   const stillPrepared = new Set(abandoned.length === 0 ? [] : await prepared())
   return abandoned.filter((id) => stillPrepared.has(branchId(id, database)))
 }
 
-/** Reads coordinator and decision rows from one snapshot. Once a coordinator's row is gone, it can decide nothing. */
+/**
+ * Selects the transactions that can no longer commit, by reading their decision rows and their coordinators' leased
+ * rows from one snapshot. A coordinator whose row is gone can no longer write a decision.
+ */
 async function filterAbandoned(
   store: KeyValueStore,
   ids: readonly string[],
@@ -184,7 +196,10 @@ async function filterAbandoned(
   })
 }
 
-/** Like `finishPending`, for the transactions of the stores that this one was restored from. */
+/**
+ * Runs one recovery pass, like `finishPending`, for the transactions of the stores from whose backups this one was
+ * restored.
+ */
 export async function finishInherited(
   store: KeyValueStore,
   databases: Databases,

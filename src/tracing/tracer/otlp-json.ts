@@ -9,10 +9,13 @@ const CHARACTERS_MAX = 4_096
 
 export const stringJson = (text: string): string => JSON.stringify(String(text).slice(0, CHARACTERS_MAX))
 
-/** Nanoseconds do not fit a number, so the last three digits are zeros. */
+/**
+ * Formats a time as OTLP's string of nanoseconds. The last three digits are zeros, because a JavaScript number cannot
+ * hold nanosecond precision.
+ */
 export const timeJson = (ms: number): string => `"${Math.round(ms * 1_000)}000"`
 
-/** Omits values other than strings, numbers, booleans and arrays of them. */
+/** Serializes span attributes as OTLP JSON. Omits values other than strings, numbers, booleans and arrays of them. */
 export function attributesJson(attributes: Attributes = {}): string {
   let json = ''
   let count = 0
@@ -37,7 +40,7 @@ function plainField(value: unknown): string {
   return `"doubleValue":${Number.isFinite(value) ? value : `"${value}"`}`
 }
 
-/** `scopes`: the JSON of spans, by the name of their tracer. */
+/** Builds the JSON body of an OTLP export request. `scopes` maps each tracer's name to the JSON of its spans. */
 export function requestJson(service: string, scopes: ReadonlyMap<string, readonly string[]>): string {
   const lists = [...scopes].map(
     ([name, spans]) => `{"scope":{"name":${stringJson(name)}},"spans":[${spans}]}`,

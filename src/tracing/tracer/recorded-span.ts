@@ -77,7 +77,7 @@ export class RecordedSpan implements Span {
     return this
   }
 
-  /** `OK` is final, and `UNSET` changes nothing. */
+  /** Sets the span's status. As OpenTelemetry specifies, `OK` is final, and `UNSET` changes nothing. */
   setStatus(status: SpanStatus): this {
     const isSet = status.code === SpanStatusCode.OK || status.code === SpanStatusCode.ERROR
     if (isSet && this.isRecording() && this.#status?.code !== SpanStatusCode.OK) this.#status = { ...status }
@@ -123,7 +123,7 @@ export class RecordedSpan implements Span {
     this.scope.ended(this)
   }
 
-  /** The ended span in OTLP, which numbers its kinds from 1. */
+  /** Serializes the ended span as OTLP JSON. OTLP numbers span kinds from 1, whereas the API numbers them from 0. */
   json(): string {
     let json = `{${idsJson(this.#context)},"name":${stringJson(this.#name)},"kind":${(this.#kind | 0) + 1}`
     json += `,"startTimeUnixNano":${timeJson(this.#startMs)},"endTimeUnixNano":${timeJson(this.#endMs!)}`
@@ -139,7 +139,8 @@ export class RecordedSpan implements Span {
     const { host } = this.scope
     if (time === undefined) return host.nowMs()
     if (Array.isArray(time)) return time[0] * 1e3 + time[1] / 1e6
-    // The API accepts milliseconds since the Unix epoch, or since the process started.
+    // OpenTelemetry's API accepts a time as milliseconds since either the Unix epoch or the start of the process. A
+    // value that does not exceed the process's uptime is the latter.
     const agoMs = host.monotonicMs() - Number(time)
     return agoMs >= 0 ? host.nowMs() - agoMs : Number(time)
   }

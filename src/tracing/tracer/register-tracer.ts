@@ -14,7 +14,7 @@ import { RecordedSpan, type Scope } from './recorded-span.ts'
 import { SpanBatches } from './span-batches.ts'
 import type { TracingHost } from './tracing-host.ts'
 
-/** Disposing of it stops tracing, and sends the buffered spans. */
+/** A handle to the registered tracer. Disposing of it stops tracing, and sends the buffered spans. */
 export interface TraceSender extends AsyncDisposable {
   /** Spans that overflowed the buffer, were rejected by the collector, or were unsent when tracing stopped. */
   readonly droppedSpans: number
@@ -57,7 +57,7 @@ export function registerTracer(host: TracingHost, service: string): TraceSender 
 function tracerOf(scope: Scope): Tracer {
   function startSpan(name: string, options: SpanOptions = {}, above = context.active()): Span {
     const parent = options.root ? undefined : parentIn(above)
-    // The caller has decided not to record this trace.
+    // If the parent span is not sampled, record nothing and only propagate its context.
     if (parent !== undefined && !(parent.traceFlags & TraceFlags.SAMPLED))
       return trace.wrapSpanContext(parent)
     return new RecordedSpan(scope, name, options, parent)

@@ -3,7 +3,10 @@ import type { RecordedSpan } from './recorded-span.ts'
 import type { TracingHost } from './tracing-host.ts'
 
 const BATCH_SPANS = 512
-/** A node accepts 8 MiB, and a character needs up to three bytes. */
+/**
+ * The size limit of one export request, in characters. A Dure node accepts 8 MiB, and a character needs up to three
+ * bytes.
+ */
 const BATCH_CHARACTERS = 1 << 20
 const WAITING_MAX = 10_000
 /**
@@ -70,14 +73,17 @@ export class SpanBatches {
     return this.#sending
   }
 
-  /** After a final flush, the remaining spans and those that end later count as dropped. */
+  /** Flushes once more and stops exporting. The remaining spans, and those that end later, count as dropped. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.flush()
     this.dropped += this.#waiting.splice(0).length
   }
 
-  /** Resolves to the number of spans that need no retry. */
+  /**
+   * Sends one batch of spans to the collector. Resolves to the number of spans in it, or to undefined if it must be
+   * retried.
+   */
   async #sendBatch(): Promise<number | undefined> {
     const scopes = new Map<string, string[]>()
     let [count, characters] = [0, 0]

@@ -3,12 +3,12 @@ import { DiskError } from '../../disk.ts'
 import { nativePackage } from '../native-package.ts'
 
 /**
- * Locks owned by an open file. They throw an error with the system's code, which is `EAGAIN` if another process holds
- * the lock.
+ * Exclusive locks that belong to an open file descriptor. Both methods throw an error with the operating system's error
+ * code, which is `EAGAIN` if another process holds the lock.
  */
 export interface KernelLocks {
   lockDirectory(descriptor: number): void
-  /** Also excludes processes that lock the file with `fcntl`, as SQLite does. */
+  /** Locks a file exclusively. This also excludes processes that lock the file with `fcntl`, as SQLite does. */
   lockFile(descriptor: number): void
 }
 
@@ -18,7 +18,10 @@ const F_SETLK = 6
 const F_OFD_SETLK = 37
 const F_WRLCK = 1
 
-/** Node has no call for these locks: koffi calls the C library's. Loaded only when a directory is locked. */
+/**
+ * Loads `flock` and `fcntl` from the C library through the FFI package koffi, because Node does not expose them. Called
+ * only when a directory is locked.
+ */
 export async function loadKernelLocks(directory: string): Promise<KernelLocks> {
   try {
     const koffi = nativePackage('koffi') as typeof import('koffi').default
@@ -37,7 +40,7 @@ export async function loadKernelLocks(directory: string): Promise<KernelLocks> {
   }
 }
 
-/** Both throw an error with the system's code. */
+/** The system calls for file locking. On failure, both throw an error with the operating system's error code. */
 export interface SystemCalls {
   flock(descriptor: number, operation: number): void
   fcntl(descriptor: number, command: number, range: Int16Array): void
@@ -54,8 +57,8 @@ export function kernelLocks(platform: NodeJS.Platform, { flock, fcntl }: SystemC
         fcntl(descriptor, F_OFD_SETLK, wholeFile())
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error
-        // gVisor supports only process-owned locks. Such a lock can be lost early, but the lock on the directory still
-        // holds.
+        // gVisor has no open file description locks, so fall back to a process-owned POSIX lock. That lock can be
+        // released early, but the `flock` on the directory still holds.
         fcntl(descriptor, F_SETLK, wholeFile())
       }
     },

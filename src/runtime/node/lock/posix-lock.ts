@@ -7,8 +7,8 @@ import { loadKernelLocks } from './kernel-locks.ts'
 const { O_CREAT, O_RDONLY, O_RDWR } = constants
 
 /**
- * Locks the directory itself, which holds even if its `lock` file is removed or replaced. Then locks that file, which
- * is all that earlier releases lock. Returns a function that releases both.
+ * Locks the directory itself, which holds even if its `lock` file is removed or replaced. Then also locks that file,
+ * because earlier releases of Dure lock only the file. Returns a function that releases both locks.
  */
 export async function lockOnPosix(directory: string): Promise<() => void> {
   const { lockFile, lockDirectory } = await loadKernelLocks(directory)

@@ -21,7 +21,7 @@ export const asNobody = (program: string, args: readonly string[]): readonly [st
       ]
     : [program, args]
 
-/** Changes the files' owner to the user that the programs run as. */
+/** If this process is root, gives the files to the user `nobody`, as whom the database programs run. */
 export function chownToNobody(...paths: readonly string[]): void {
   if (isRoot) for (const path of paths) chownSync(path, NOBODY, NOBODY)
 }

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { packagesFrom } from '../native-package.ts'
 import { asNobody, isRoot } from './as-nobody.ts'
 
-/** Package managers install each major version in a directory of its own, which is often not on the PATH. */
+/** Where package managers install PostgreSQL: one directory per major version, often not on the PATH. */
 const VERSIONED_DIRECTORIES = [
   ['/usr/lib/postgresql', /^\d+$/],
   ['/usr', /^pgsql-\d+$/],
@@ -27,7 +27,7 @@ export function installedPostgres(searchPath: string): string[] {
       .map((entry) => join(parent, entry, 'bin')),
   )
   const found = [...searchPath.split(delimiter).filter(Boolean), ...versioned]
-    // Client packages, such as Homebrew's libpq, have `initdb` but no server.
+    // Require both programs, because client packages such as Homebrew's libpq have `initdb` but no server.
     .filter(
       (bin) => existsSync(postgresProgram(bin, 'postgres')) && existsSync(postgresProgram(bin, 'initdb')),
     )
@@ -42,7 +42,8 @@ export function installedPostgres(searchPath: string): string[] {
 export async function embeddedPostgres(scratch: string, from = packagesFrom): Promise<string | undefined> {
   const root = platformPackage(from)
   if (root === undefined) return undefined
-  // Packages cannot contain symlinks. The install script creates them, but may not have been allowed to run.
+  // Run the package's script that creates its symlinks. npm packages cannot contain symlinks, and the install script
+  // may not have been allowed to run.
   const links = join(root, 'scripts/hydrate-symlinks.js')
   if (existsSync(links)) await promisify(execFile)(process.execPath, [links], { cwd: root })
   const native = join(root, 'native')

@@ -12,7 +12,8 @@ export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): 
   const { $schema: _, ...json } = z.toJSONSchema(schema, {
     io,
     override: ({ jsonSchema }) => {
-      // A number in a query is validated as a string, but documented as a number.
+      // Remove the string pattern from an integer query parameter, which is validated as a string but documented as a
+      // number.
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
       // A boolean parameter is likewise validated as a string, so convert its choices and its default.
       if (jsonSchema.type === 'boolean') {
@@ -73,7 +74,7 @@ export const text = (description: string, contentType: string): Answer => ({
   content: { [contentType]: { schema: { type: 'string' } } },
 })
 
-/** The statuses that `problem.ts` assigns. */
+/** The OpenAPI description of each error status that `problem.ts` assigns. */
 const problemDescriptions = {
   400: 'The request is invalid or has an unknown parameter. Nothing was changed.',
   403: 'The request is forbidden, or came from another site. Nothing was changed.',
@@ -90,7 +91,7 @@ const problemDescriptions = {
 
 export type ProblemStatus = keyof typeof problemDescriptions
 
-/** The given statuses, plus those that any call to the cluster can return. */
+/** Builds the OpenAPI error responses for the given statuses, plus those that any call to the cluster can return. */
 export function problems(...statuses: readonly ProblemStatus[]): Responses {
   const all = [...new Set<ProblemStatus>([...statuses, 403, 431, 500, 503, 504])].sort(
     (left, right) => left - right,
@@ -98,7 +99,10 @@ export function problems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(all.map((status) => [String(status), problemResponse(status)]))
 }
 
-/** The given statuses, plus those of a request that the node serves without the cluster. */
+/**
+ * Builds the OpenAPI error responses for the given statuses, plus those that can occur in a request that the node
+ * serves without contacting the cluster.
+ */
 export function localProblems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(
     [...new Set<ProblemStatus>([...statuses, 403, 431, 500])].map((status) => [

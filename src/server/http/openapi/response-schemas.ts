@@ -9,7 +9,7 @@ import type { Problem } from '../problem.ts'
 const count = z.int().min(0)
 const nodeNumber = z.int().min(1)
 
-/** A test checks that no code is missing. */
+/** Every `code` that an error response can have. A test checks that none is missing. */
 export const PROBLEM_CODES = [
   ...(['aborted', 'closed', 'compacted', 'comparison-failed', 'corrupt', 'data-directory'] as const),
   ...(['deadlock', 'disk', 'forbidden', 'forgotten', 'internal', 'invalid'] as const),

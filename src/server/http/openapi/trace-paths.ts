@@ -58,7 +58,10 @@ const accepted = z.object({
   partialSuccess: z.object({ rejectedSpans: z.string(), errorMessage: z.string() }).optional(),
 })
 
-/** The read routes, which exist for one node's spans and, for the dashboard, for those of all nodes. */
+/**
+ * Builds the OpenAPI paths of the routes that query traces. They exist twice: for one node's spans and, for the
+ * dashboard, for those of all nodes.
+ */
 const readPaths = (prefix: string, operation: (name: string) => string, whose: string): Paths => ({
   [`${prefix}/traces`]: {
     get: {

@@ -41,12 +41,12 @@ export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDataba
   return {
     branches: xaBranches(pool, isPool),
     async close() {
-      // A pool passed in by the caller is the caller's to close.
+      // Close the pool only if Dure created it. The caller closes a pool that it passed in.
       if (!isPool) await (await opened)?.end()
     },
   }
 }
 
-/** The package has two APIs: `mysql2` with callbacks, and `mysql2/promise`. */
+/** Returns the `mysql2/promise` form of a pool, which may have been created with mysql2's callback API. */
 const toPromisePool = (pool: CallbackPool | Pool): Pool =>
   'promise' in pool && typeof pool.promise === 'function' ? pool.promise() : (pool as Pool)

@@ -1,8 +1,8 @@
 import { DureError } from '../../../foundation/errors.ts'
 
 /**
- * Error codes of Node, mysql2 and the server for: unreachable, too many connections, shutting down, read-only, and lock
- * conflicts.
+ * Matches the transient error codes of Node, mysql2 and the server: unreachable, too many connections, shutting down,
+ * read-only, and lock conflicts.
  */
 const TRANSIENT_CODES =
   /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOENT|PROTOCOL_|ER_CON_COUNT_ERROR|ER_SERVER_SHUTDOWN|ER_CONNECTION_KILLED|ER_OPTION_PREVENTS_STATEMENT|ER_LOCK_DEADLOCK|ER_LOCK_WAIT_TIMEOUT|ER_XA_RB)/

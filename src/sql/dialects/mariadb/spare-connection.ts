@@ -1,9 +1,13 @@
 import type { Pool as CallbackPool } from 'mysql2'
 import type { Pool, PoolConnection } from 'mysql2/promise'
 
-/** Opens a connection with the settings and the `connection` listeners of a pool, beyond its limit. Releasing it closes it. */
+/**
+ * Opens an extra connection that does not count against the pool's limit, with the pool's settings and `connection`
+ * listeners. Releasing it closes it.
+ */
 export async function spareConnection({ pool }: Pool): Promise<PoolConnection> {
-  // mysql2 keeps only the parsed settings, which `createPool` does not accept. A pool writes itself into them, so it gets a copy.
+  // Reuse the pool's parsed settings: mysql2 does not keep the original options, and `createPool` does not accept
+  // parsed ones. They are copied because a pool stores a reference to itself in them.
   const parsed = (pool.config as { readonly connectionConfig: object }).connectionConfig
   const connectionConfig: unknown = Object.create(
     Object.getPrototypeOf(parsed),

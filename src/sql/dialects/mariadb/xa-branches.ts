@@ -7,23 +7,29 @@ import { pooledOrSpare } from '../pooled-or-spare.ts'
 import { codeOf, rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
-/** Keeps an unresponsive server from blocking the caller. Its prepared branches are checked again later. */
+/**
+ * The timeout for Dure's own XA queries, so that an unresponsive server does not block the caller. Recovery checks that
+ * server's prepared transactions again later.
+ */
 const QUERY_TIMEOUT_MS = 15_000
-/** Earlier versions roll back a prepared transaction when its connection closes. */
+/** The minimum MariaDB version. Earlier versions roll back a prepared transaction when its connection closes. */
 const VERSION_MIN = [10, 5] as const
 
 /**
- * Also returned while the connection that prepared the branch is open: until it closes, no other connection can finish
- * the branch.
+ * The error code for an unknown XA transaction ID. It is also returned while the connection that prepared the
+ * transaction is still open, because until it closes, no other connection can commit or roll it back.
  */
 const NOT_KNOWN = 'ER_XAER_NOTA'
-/** Returned when another connection commits a read-only branch. The branch no longer exists afterwards. */
+/**
+ * The error code for committing a read-only XA transaction from another connection. The transaction no longer exists
+ * afterwards.
+ */
 const ONLY_READ = 'ER_XA_RBROLLBACK'
 
-/** After a deadlock a transaction can only be rolled back. */
+/** The error code for preparing an XA transaction after a deadlock, when it can only be rolled back. */
 const ENDED = 'ER_XAER_RMFAIL'
 
-/** Breaks deadlocks that span databases, which neither server can detect. */
+/** A lock wait timeout of 10 seconds. It breaks deadlocks that span two databases, which neither server can detect. */
 const LOCK_WAIT = 'session innodb_lock_wait_timeout = 10'
 
 /** Sets the lock timeout once per connection instead of per transaction. Only for a pool that Dure owns. */
@@ -58,7 +64,10 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
     }
   }
 
-  /** Restores the settings in the background. */
+  /**
+   * Releases a connection. If the application shares the pool, its session settings are first restored in the
+   * background.
+   */
   const releaseConnection = (connection: PoolConnection): void => {
     if (!isShared) return connection.release()
     runSql(connection, 'set session innodb_lock_wait_timeout = @dure_lock_wait').then(
@@ -77,7 +86,8 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
         connection.destroy()
         rethrowTranslated(error)
       }
-      // The caller's function can start meanwhile. Every use of the branch awaits `started` and receives its error.
+      // Do not await `xa start`, so that the caller's function can begin meanwhile. Every later use of the transaction
+      // awaits `started` and receives its error.
       const started = start(connection, id, isShared).catch(rethrowTranslated)
       started.catch(() => undefined)
       return branchOn(connection, id, started, { preparedHere: held, giveBack: releaseConnection })
@@ -90,7 +100,8 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
           releaseConnection(own)
           return
         } catch {
-          // Closing the connection lets another one finish the branch.
+          // Close the connection, because no other connection can commit or roll back the XA transaction while it is
+          // open.
           own.destroy()
         }
       }
@@ -134,7 +145,7 @@ function branchOn(
     async prepare() {
       try {
         await started
-        // One round trip for both statements.
+        // Send `xa end` and `xa prepare` as one compound statement, to save a round trip.
         await runSql(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
       } catch (error) {
         connection.destroy()
@@ -148,7 +159,7 @@ function branchOn(
     async rollback() {
       try {
         await started
-        // After a deadlock the branch has already ended, so `xa end` fails.
+        // Ignore an error from `xa end`, which fails if a deadlock has already ended the transaction.
         await runSql(connection, `xa end '${id}'`).catch(() => undefined)
         await runSql(connection, `xa rollback '${id}'`)
         giveBack(connection)
@@ -159,17 +170,20 @@ function branchOn(
   }
 }
 
-/** Values are sent as parameters, never interpolated into the SQL. */
+/**
+ * Wraps a connection as the `SqlTransaction` that the application uses. Values are sent as parameters, never
+ * interpolated into the SQL.
+ */
 const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlTransaction => ({
   async query(text, values = []) {
-    // Before the branch has started, the statement would autocommit.
+    // Wait for `xa start`, because a statement sent before it would autocommit.
     await started
     const response =
       values.length === 0
         ? connection.query<RowDataPacket[] | ResultSetHeader>(text)
         : connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
     const [result] = await response.catch((error: Error) => {
-      // Otherwise the stack trace points to the socket instead of the caller.
+      // Recapture the stack trace, so that it points to the caller instead of the socket handler.
       Error.captureStackTrace(error)
       throw error
     })
@@ -182,7 +196,7 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
 const runSql = async (connection: PoolConnection, sql: string): Promise<RowDataPacket[]> =>
   (await connection.query<RowDataPacket[]>({ sql, timeout: QUERY_TIMEOUT_MS }))[0]
 
-/** The prepared branches of all databases on the server. */
+/** Lists the IDs of the prepared XA transactions of all databases on the server. */
 const idsOn = async (connection: PoolConnection): Promise<readonly string[]> =>
   (await runSql(connection, 'xa recover')).map(({ data }) => String(data))
 

@@ -2,7 +2,10 @@ import type { PoolClient, QueryResult } from 'pg'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import { canPipeline, sendPipeline } from './pipeline.ts'
 
-/** The lock timeout breaks deadlocks that span databases, which neither server can detect. */
+/**
+ * The statements that begin a transaction. The lock timeout breaks deadlocks that span two databases, which neither
+ * server can detect.
+ */
 const BEGIN_STATEMENTS = [{ text: 'begin' }, { text: "set local lock_timeout = '10s'" }]
 
 /** A cursor or a stream. */
@@ -17,7 +20,7 @@ interface Submittable {
  * sent in call order.
  */
 export class LazyTransaction {
-  /** The client, with a `query` that begins the transaction. */
+  /** The client for the application. Its `query` begins the transaction on first use. */
   readonly sql: SqlTransaction
   readonly #client: PoolClient
   readonly #rethrow: (error: unknown) => never
@@ -28,7 +31,8 @@ export class LazyTransaction {
     this.#client = client
     this.#rethrow = refused
     const query = (...given: unknown[]) => this.#query(given)
-    // Calls that take a `tx` refuse a client that has no open transaction.
+    // Report `T` (in a transaction) even before `begin` is sent, because Dure's functions that take a `tx` refuse a
+    // client without an open transaction.
     const status = () => (this.#isOpen ? client.getTransactionStatus?.() : 'T')
     this.sql = new Proxy(client, {
       get: (_, key) =>
@@ -36,7 +40,7 @@ export class LazyTransaction {
     })
   }
 
-  /** Begins the transaction if no statement has. */
+  /** Sends `begin` unless an earlier statement has, and resolves once the server has confirmed it. */
   begun(): Promise<unknown> {
     this.#begun ??= this.#client
       .query(BEGIN_STATEMENTS.map(({ text }) => text).join('; '))
@@ -46,7 +50,8 @@ export class LazyTransaction {
 
   #query(given: readonly unknown[]): unknown {
     const [first, values] = given
-    // A query without values may contain several statements, which a pipeline does not accept.
+    // Pipeline `begin` only with a parameterized query. One without values may contain several statements, which a
+    // pipeline does not accept.
     const isPlain = given.length === 2 && typeof first === 'string' && Array.isArray(values)
     if (this.#begun === undefined && isPlain && values.length > 0 && canPipeline(this.#client))
       return this.#beginWith(first, values)
@@ -75,7 +80,7 @@ export class LazyTransaction {
     await this.#begun
     const { error, result } = await outcome
     if (result !== undefined) return result
-    // Otherwise the stack trace points to the socket instead of the caller.
+    // Recapture the stack trace, so that it points to the caller instead of the socket handler.
     Error.captureStackTrace(error as Error)
     throw error
   }

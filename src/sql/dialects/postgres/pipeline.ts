@@ -9,7 +9,10 @@ export interface ExtraStatement {
 }
 
 export interface Pipeline {
-  /** Must be empty if the query is named: pg would mistake their ParseComplete messages for the query's. */
+  /**
+   * Statements to send before the application's query. Must be empty if that query is a named prepared statement,
+   * because pg would mistake their ParseComplete messages for the query's.
+   */
   readonly before: readonly ExtraStatement[]
   readonly config: string | QueryConfig
   readonly values: unknown[] | undefined
@@ -40,7 +43,7 @@ type Wire = Record<'close' | 'parse' | 'bind' | 'execute' | 'sync', (message?: o
 interface Query extends Submittable {
   requiresPreparation(): boolean
   prepare(wire: Wire): void
-  /** Called when the parameters are bound. */
+  /** pg calls this after it has bound the query's parameters. */
   _getRows(wire: Wire): void
   handleRowDescription(message: unknown): void
   handleDataRow(message: DataRow): void
@@ -62,7 +65,10 @@ const UNSUPPORTED_OPTIONS = ['rows', 'portal', 'query_timeout', 'binary']
 const classByDriver = new WeakMap<QueryClass, ReturnType<typeof extend>>()
 const namesByClient = new WeakMap<PoolClient, Set<string>>()
 
-/** False for drivers that work in another way, as pg-native does, and for options that pg would treat differently in a pipeline. */
+/**
+ * Whether a query can be pipelined with other statements. False for drivers with other internals, such as pg-native,
+ * and for query options that pg would treat differently in a pipeline.
+ */
 export const canPipeline = (client: PoolClient, config: string | QueryConfig = ''): boolean =>
   classOf(client) !== undefined &&
   !(client as { readonly binary?: boolean }).binary &&
@@ -87,8 +93,8 @@ function classOf(client: PoolClient) {
 }
 
 /**
- * Joins all statements into one simple query if the application's has no values and the others are prepared. That is
- * cheaper for the server than a pipeline.
+ * Joins all statements into one simple-protocol query, if the application's query has no values and Dure's statements
+ * are already prepared. That is cheaper for the server than a pipeline.
  */
 function joinedSql({ before, config, values, after }: Pipeline, prepared: Set<string>): string | undefined {
   if (before.length > 0 || typeof config !== 'string' || values?.length) return undefined
@@ -96,7 +102,7 @@ function joinedSql({ before, config, values, after }: Pipeline, prepared: Set<st
   for (const { name, values: given = [] } of after) {
     const list = given.join()
     if (name === undefined || !prepared.has(name) || !/^[\d,]+$/.test(list)) return undefined
-    // The line break ends a comment.
+    // Start on a new line, in case the application's SQL ends with a `--` comment.
     text += `\n;execute ${name}(${list})`
   }
   return text
@@ -114,15 +120,16 @@ const extend = (Base: QueryClass) =>
       const progress = { completed: 0, rows: [] }
       const joined = joinedSql(pipeline, prepared)
       let isAnswered = false
-      // Older releases of pg write the callback into the object that they are given.
+      // Pass an object derived from `config`, because older releases of pg write the callback into the one they are
+      // given.
       super(
         typeof config === 'string' ? (joined ?? config) : Object.create(config),
         values,
         (error: unknown, result?: QueryResult) => {
-          // pg calls back twice when it cannot serialize a value.
+          // Ignore a second call: pg calls back twice when it cannot serialize a value.
           if (isAnswered) return
           isAnswered = true
-          // After an error, the server may have skipped preparing the named statements.
+          // Forget which statements are prepared, because after an error the server may have skipped preparing them.
           if (error) prepared.clear()
           done(error, result, progress)
         },
@@ -165,7 +172,8 @@ const extend = (Base: QueryClass) =>
     #send(wire: Wire, { name, text, values }: ExtraStatement): void {
       if (name === undefined) wire.parse({ text })
       else if (!this.#prepared.has(name)) {
-        // Behind a pooler, another client may have prepared this name. Closing an unknown name is not an error.
+        // Close the statement name first: behind a connection pooler, another client may have prepared it. Closing an
+        // unknown name is not an error.
         wire.close({ type: 'S', name })
         wire.parse({ name, text })
         this.#prepared.add(name)

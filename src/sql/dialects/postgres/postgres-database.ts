@@ -73,7 +73,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     branches,
     async close() {
       releaseAll()
-      // A pool passed in by the caller is the caller's to close.
+      // Close the pool only if Dure created it. The caller closes a pool that it passed in.
       if (!isPool) await (await opened)?.end()
     },
   }

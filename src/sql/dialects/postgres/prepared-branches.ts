@@ -13,7 +13,10 @@ const NOT_PREPARED = '42704'
 const NOT_ALLOWED = '55000'
 /** `feature_not_supported`: the transaction has used NOTIFY, a temporary table or the like. */
 const NOT_SUPPORTED = '0A000'
-/** Keeps an unresponsive server from blocking the caller. Its prepared branches are checked again later. */
+/**
+ * The timeout for Dure's own two-phase commit queries, so that an unresponsive server does not block the caller.
+ * Recovery checks that server's prepared transactions again later.
+ */
 const QUERY_TIMEOUT_MS = 15_000
 
 /** pg supports `query_timeout` per query, although its types omit it. */
@@ -28,8 +31,8 @@ export function preparedBranches(
   pool: () => Promise<Pool>,
   refused: (error: unknown) => never,
 ): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'releaseAll'> {
-  // Keeps the connection that prepared each branch. All other connections of the pool may be waiting for the branch's
-  // locks, leaving none to finish it.
+  // Keeps the connection that prepared each transaction. All other connections of the pool may be waiting for that
+  // transaction's locks, leaving none to commit it or roll it back.
   const preparedHere = new HeldConnections<CheckedOutClient>(({ release }) => release())
   const ask = async <Row extends object>(query: ReturnType<typeof withTimeout>) => {
     const from = await pool()
@@ -131,7 +134,10 @@ function branchOn(
   }
 }
 
-/** A function can fail while its statements are still queued in the client, and pg deprecates adding to that queue. */
+/**
+ * Waits until the client has sent its queued statements. The application's function can fail while some are still
+ * queued, and pg deprecates adding to a non-empty queue.
+ */
 async function untilQueueIsEmpty(client: PoolClient): Promise<void> {
   if (!(client as { readonly _queryQueue?: readonly unknown[] })._queryQueue?.length) return
   const events = ['drain', 'error', 'end'] as const

@@ -1,11 +1,17 @@
-/** Error codes of Node and the server for: unreachable, starting, shutting down, read-only, and lock conflicts. */
+/**
+ * Matches the transient error codes of Node and the server: unreachable, starting, shutting down, read-only, and lock
+ * conflicts.
+ */
 const TRANSIENT_CODES =
   /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOENT|08|53300|57P0|25006|40001|40P01|55P03)/
 const TRANSIENT_MESSAGES =
   /Connection terminated|timeout|Client has encountered a connection error|not queryable/i
-/** Authentication, privileges, database names, and invalid SQL or data. */
+/** Matches the SQLSTATE classes for wrong credentials, privileges or database names, and for invalid SQL or data. */
 const USER_ERROR_CODES = /^(28|3D|42|22|0A)/
-/** DNS, certificate, user and database errors. Another server may still accept the connection. */
+/**
+ * Matches the error codes for an unknown host, a bad certificate, and a rejected user or database name. Another server
+ * may still accept the connection.
+ */
 const REJECTED_CONNECTION_CODES = /^(ENOTFOUND|28|3D)|CERT|UNABLE_TO_VERIFY/
 
 const codeOf = (error: unknown): string =>

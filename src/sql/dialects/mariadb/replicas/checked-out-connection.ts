@@ -45,7 +45,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
     this.query('select 1', callback ?? (() => undefined))
   }
 
-  /** As in mysql2, a second call does nothing. */
+  /** Returns the connection to its pool. As in mysql2, a second call does nothing. */
   release(): void {
     this.checkIn(false)
   }

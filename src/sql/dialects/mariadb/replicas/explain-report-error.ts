@@ -2,10 +2,13 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { codeOf } from '../server-errors.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
-/** The error codes with which MariaDB and MySQL reject each other's report query. */
+/** The error codes that MariaDB returns for MySQL's replication status query, and MySQL for MariaDB's. */
 const OTHER_KIND_CODES = /^ER_(PARSE_ERROR|UNKNOWN_SYSTEM_VARIABLE|UNKNOWN_TABLE)$/
 
-/** Turns the error of a report query into `unsupported` if it shows that the server is of another kind. */
+/**
+ * Converts the error of the replication status query to `unsupported` if it shows that the server is MySQL although
+ * MariaDB was configured, or the reverse.
+ */
 export function explainReportError({ otherKind }: GtidDialect, cause: unknown): unknown {
   if (!OTHER_KIND_CODES.test(codeOf(cause))) return cause
   return new DureError('unsupported', `${otherKind} (the server responded with ${codeOf(cause)})`, { cause })

@@ -3,16 +3,19 @@ import type { ProbeQueries, Row } from '../../../replicas/probe.ts'
 
 /** What differs between MariaDB and MySQL: each has its own kind of GTID. */
 export interface GtidDialect extends ProbeQueries {
-  /** The error message for a server that does not understand `report`. */
+  /**
+   * The error message for a server that does not understand this dialect's status query, such as MySQL instead of
+   * MariaDB.
+   */
   readonly otherKind: string
   /** A statement that makes the server report the GTID of each write in its response. */
   readonly track: string
-  /** A query for the primary's log position. */
+  /** A query for the primary's position in the binary log. */
   readonly primaryPosition: string
   readonly readPrimaryPosition: (row: Row) => bigint
   /**
-   * The log position after this response: undefined if nothing was committed, `ask` if `primaryPosition` must be
-   * queried.
+   * Extracts the binary log position of a commit from a statement's response. Returns undefined if nothing was
+   * committed, and `ask` if the position must be fetched with the `primaryPosition` query.
    */
   readonly positionAfter: (header: ResultSetHeader) => bigint | 'ask' | undefined
 }

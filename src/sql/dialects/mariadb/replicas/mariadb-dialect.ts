@@ -7,8 +7,9 @@ import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
 /**
- * Reads only variables that need no privileges. The database name is the only identifier that a primary and all its
- * replicas share.
+ * Queries a server's replication role and GTID position, using only variables that need no privileges. `system`, which
+ * identifies a primary together with its replicas, is derived from the database name, because they share no other
+ * identifier.
  */
 const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
@@ -19,9 +20,10 @@ select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system,
 const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
 
 /**
- * MariaDB has no epochs, so they are derived from the log: a primary's epoch starts after the last transaction that
- * another server wrote. A replica does not know that number and reports only the last GTID it applied. It belongs to
- * the primary that wrote that GTID, or whose epoch started right after it.
+ * Parses a server's replication status. Dure numbers the periods between failovers (epochs). MariaDB has no such
+ * number, so it is derived from the binary log: a primary's epoch starts after the last transaction that another server
+ * wrote. A replica does not know that number and reports only the last GTID it applied. It belongs to the primary that
+ * wrote that GTID, or whose epoch started right after it.
  */
 export function readReport(row: Row): ServerReport {
   const domain = Number(row.domain)
@@ -48,7 +50,7 @@ const latest = (gtids: readonly Gtid[]): Gtid | undefined =>
 
 const lineageOf = (writer: number | undefined, last: Gtid | undefined): readonly string[] => [
   `${writer}`,
-  // Servers that have no writes yet all share one lineage.
+  // Without any writes this is `0-0` on every server, so an empty replica matches an empty primary.
   `${last?.server ?? 0}-${last?.at ?? 0}`,
 ]
 
@@ -58,10 +60,12 @@ export const mariadbDialect: GtidDialect = {
   readReport,
   position: POSITION_SQL,
   readPosition: ({ domain, replayed }) => positionIn(replayed, Number(domain)),
-  // `master_gtid_wait` compares sequence numbers within a domain and ignores the server ID.
+  // Waits until the replica has replayed `at`. The server ID in the GTID is a dummy, because `master_gtid_wait`
+  // compares only the sequence numbers within a domain.
   wait: ({ domain }, at, waitMs) =>
     `select master_gtid_wait('${Number(domain)}-1-${BigInt.asUintN(64, at)}', ${waitMs / 1_000})`,
-  // `*` already includes `last_gtid`, and cannot be part of a list.
+  // Adds `last_gtid` to the variables that the server reports in each response. The value `*` is left alone, because it
+  // already includes `last_gtid` and cannot be part of a list.
   track: `set session session_track_system_variables = if(@@session_track_system_variables = '*', '*',
     concat_ws(',', nullif(@@session_track_system_variables, ''), 'last_gtid'))`,
   primaryPosition: 'select @@gtid_domain_id as domain, @@gtid_binlog_pos as written',
@@ -73,8 +77,9 @@ export const mariadbDialect: GtidDialect = {
 }
 
 /**
- * Shards on different servers often use the same database name. Giving each shard its own `system` keeps a write on one
- * shard from sending reads of the others to their primaries.
+ * The MariaDB dialect for one shard. It adds the shard's name to `system`, the key under which a session records its
+ * writes, because shards on different servers often use the same database name. With a shared key, a write on one shard
+ * would send reads of the other shards to their primaries.
  */
 export function dialectOfShard(shard: string): GtidDialect {
   return {

@@ -6,7 +6,10 @@ import { explainReportError } from './explain-report-error.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 import { rowsOf } from './statement.ts'
 
-/** `read_only` still lets administrators write, and a local write would break replication. */
+/**
+ * Makes a replica connection read-only. The server's `read_only` setting is not enough: it still lets administrators
+ * write, and a local write would break replication.
+ */
 const READ_ONLY = 'set session transaction read only'
 /** The methods of a connection that discard its session settings. A pool with `resetOnRelease` calls the first. */
 const RESETS = ['reset', 'changeUser'] as const
@@ -21,7 +24,7 @@ export class MariadbServer extends PooledServer<PoolConnection> {
     super(name, probe)
     this.pool = pool
     this.dialect = dialect
-    // The server may have restarted at an earlier position.
+    // On each new connection, forget the cached replay position: the server may have restarted at an earlier one.
     pool.on('connection', () => probe.resetPosition())
   }
 
@@ -59,7 +62,10 @@ export class MariadbServer extends PooledServer<PoolConnection> {
   }
 }
 
-/** mysql2 has no event for a reset. Applications can call these methods too, on the connections in the pool's events. */
+/**
+ * Calls `listener` when the connection's session is reset. It wraps the reset methods, because mysql2 has no event for
+ * this, and applications can also call them on the connections that the pool's events expose.
+ */
 function onReset(connection: PoolConnection, listener: () => void): void {
   const methods = connection as unknown as Record<string, ((...given: unknown[]) => unknown) | undefined>
   for (const name of RESETS) {

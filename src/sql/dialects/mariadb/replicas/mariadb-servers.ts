@@ -6,18 +6,20 @@ import type { MariadbServer } from './mariadb-server.ts'
 import { isReadOnlyStatement } from './read-only-statement.ts'
 import { rowsOf, type Statement, type StatementResult, sendWithCallback } from './statement.ts'
 
-/** The query was killed, or hit the server's or the caller's timeout. */
+/** Error codes for a query that was killed, or that hit the server's or the caller's timeout. */
 const CANCELLED = new Set([
   'ER_QUERY_INTERRUPTED',
   'ER_STATEMENT_TIMEOUT',
   'ER_QUERY_TIMEOUT',
   'PROTOCOL_SEQUENCE_TIMEOUT',
 ])
-/** A write on a read-only server or connection. */
+/** Error codes for a write on a read-only server or connection. */
 const READ_ONLY = new Set(['ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION', 'ER_OPTION_PREVENTS_STATEMENT'])
 /** Errors of the server that end the connection. */
 const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
-/** A wrong user, password or database, or a server of the wrong kind. */
+/**
+ * Error codes that retrying cannot fix: a wrong user, password or database, or MySQL instead of MariaDB or the reverse.
+ */
 const PERMANENT_CODES = /^(ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)|unsupported$)/
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
@@ -28,7 +30,7 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     return this.#readOnlyCache.of(text)
   }
 
-  /** Runs a read on a replica that has reached the session's position, or on the primary. */
+  /** Runs a read on a replica that has replayed the session's writes, or else on the primary. */
   query(statement: Statement): Promise<StatementResult> {
     return this.read<StatementResult>({
       run: (connection, done) => sendWithCallback(connection, statement, done),
@@ -59,14 +61,17 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
   protected async refreshMetadata(): Promise<void> {}
 }
 
-/** Only the server knows whether a function writes. */
+/**
+ * Whether the statement may call a function. Such a statement may write, because only the server knows what a function
+ * does.
+ */
 export const mayCall = ({ text }: Statement): boolean => text.includes('(')
 
 export const isReadOnly = (error: unknown): boolean => READ_ONLY.has(codeOf(error))
 
 /**
- * Whether the connection is unusable. It survives server errors, except those that close it, and errors that mysql2
- * raises before sending anything.
+ * Whether an error has left the connection unusable. The connection stays usable after a server error, unless that
+ * error closes it, and after errors that mysql2 raises before sending anything.
  */
 export function isBroken(error: unknown): boolean {
   const { sqlState, fatal } = error as { readonly sqlState?: unknown; readonly fatal?: unknown }

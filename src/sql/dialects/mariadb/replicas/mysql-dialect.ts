@@ -10,15 +10,19 @@ const EXECUTED = 'select @@global.gtid_executed as executed'
 const sourcesOf = ({ executed }: Row): readonly string[] =>
   String(executed).split(/,\s*/).filter(Boolean).sort()
 
-/** Replicas commit in the order of the primary, so the last numbers of all sources, and of their tags, add up to a position. */
+/**
+ * Reduces the executed GTID sets to one comparable log position, by adding the last sequence number of each source
+ * server and tag. This works because replicas commit in the same order as the primary.
+ */
 const positionOf = (row: Row): bigint =>
   sourcesOf(row)
     .flatMap((source) => source.split(/:[a-z_]\w*/).map((part) => /:(?:\d+-)?(\d+)$/.exec(part)?.[1] ?? 0))
     .reduce((sum, last) => sum + BigInt(last), 0n)
 
 /**
- * An epoch is identified by a primary and the transactions it received from other servers. A replica belongs to the
- * epoch if it has exactly those transactions from the other servers.
+ * Parses a MySQL server's replication status. The period between two failovers (an epoch) is identified by the primary
+ * and the transactions it received from other servers. A replica belongs to that epoch if it has exactly those
+ * transactions from the other servers.
  */
 function readReport(row: Row): ServerReport {
   if (row.mode !== 'ON' || Number(row.is_ordered) !== 1) {

@@ -75,7 +75,10 @@ export function routedPool(
   })
 }
 
-/** A pool that forwards the events of these databases and closes them on `end`. Pass it to `delegateConnections`. */
+/**
+ * Creates a mysql2 pool that opens no connections itself, but forwards the events of these databases' pools and closes
+ * them on `end`. Pass it to `delegateConnections`.
+ */
 export function idlePool(driver: Driver, databases: readonly MariadbServers[], settings: PoolOptions): Pool {
   const pool = driver.createPool({ ...settings })
   forwardEvents(
@@ -84,7 +87,8 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
     ['connection', 'acquire', 'release', 'enqueue'],
   )
   const close = () => Promise.all(databases.map((servers) => servers.close()))
-  // mysql2's own `promise()` resolves its module on every call, and a search calls it once per shard.
+  // Cache the promise pool class: mysql2's own `promise()` resolves its module on every call, and a cross-shard query
+  // calls it once per shard.
   const PromisePool = pool.promise().constructor as new (...given: unknown[]) => ReturnType<Pool['promise']>
   pool.promise = function (promiseOf) {
     return new PromisePool(this, promiseOf)

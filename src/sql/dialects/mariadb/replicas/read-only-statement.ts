@@ -28,7 +28,8 @@ export function isReadOnlyStatement(text: string): boolean {
       isFirst = false
     }
     if (word === '(' && CONNECTION_FUNCTIONS.has(before)) return false
-    // User variables are connection state. `replace(…)` is also a string function.
+    // `@` starts a user variable, which is connection state and so needs the primary. Below, `replace(` is the string
+    // function, not the `replace` statement.
     if (word === '' || word === ';' || word === '@') return false
     if (WRITE_KEYWORDS.has(before) && !(before === 'replace' && word === '(')) return false
     if (before === 'for' && word === 'share') return false
@@ -41,8 +42,8 @@ export function isReadOnlyStatement(text: string): boolean {
 }
 
 /**
- * The alternatives, in order: whitespace and comments; string literals; quoted identifiers; words; anything else. An
- * unterminated literal does not match.
+ * Matches one SQL token. The alternatives, in order: whitespace and comments; string literals; quoted identifiers;
+ * words; anything else. An unterminated literal does not match.
  */
 const TOKEN =
   /(\s+|--(?=\s|$)[^\n]*|#[^\n]*|\/\*(?![!+M])(?:[^*]|\*(?!\/))*\*\/)|('(?:[^'\\]|\\[\s\S]|'')*'|"(?:[^"\\]|\\[\s\S]|"")*")|(`(?:[^`]|``)*`)|([\w$\u0080-\uffff]+)|(\/(?!\*)|[^'"`/])/iy

@@ -6,19 +6,21 @@ import type { Driver } from './driver.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
 import { headerOf, rowsOf, type Statement, type StatementResult, send } from './statement.ts'
 
-/** Bits of the server status flags. */
+/** The bits of MariaDB's server status flags that mean "in a transaction" and "autocommit is on". */
 const IN_TRANSACTION = 1
 const AUTOCOMMIT = 2
-/** A statement that may turn off the reporting of GTIDs, on which read-your-writes depends. */
+/**
+ * Matches a `set` statement that may stop the server from reporting each write's GTID, which read-your-writes needs.
+ */
 const SETS_TRACKING = /(^|;|\*\/)\s*set\s[^;]*session_track_/i
 
-/** Where a connection's statements go: routed one by one, or all to one kind of server. */
+/** Which server runs a connection's statements: chosen for each statement, always the primary, or always a replica. */
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * The connection that a routed pool hands out. Libraries connect before they have a statement, so the real connection
- * is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection until
- * release, so that a transaction sees its own writes.
+ * The connection that the read/write splitting pool hands out. Libraries connect before they have a statement, so the
+ * real connection is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary
+ * connection until release, so that a transaction sees its own writes.
  */
 export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
@@ -36,15 +38,19 @@ export class RoutedConnection extends CheckedOutConnection {
     this.#route = route
   }
 
-  /** A stream occupies its connection until all rows are read, so it uses the held connection. */
+  /**
+   * Runs a streaming query. A stream occupies its connection until all rows are read, so it uses the connection that
+   * this object holds until release, not a borrowed one.
+   */
   stream({ text }: Statement, command: EventEmitter): void {
     const { session } = this.#servers
     this.#hold().then(
       ({ client, report }) => {
-        // The response bypasses this class, so the position of a streamed write is unknown.
+        // This class never sees the response to a streamed write, so it cannot record the write's GTID. Send the
+        // session's next read to the primary instead.
         if (!this.#servers.onlyReads(text))
           command.prependOnceListener('end', () => session.markInDoubt(report.system))
-        // The return value has a `then` method but is not a promise.
+        // Do not return the result of `query`: it has a `then` method but is not a promise.
         client.query(command as never)
       },
       (error) => command.emit('error', error),
@@ -70,14 +76,15 @@ export class RoutedConnection extends CheckedOutConnection {
         await this.#servers.pollNow()
         throw error
       }
-      // Nothing has been written, so a retry is safe. Behind a proxy, a connection can outlive its server's role.
+      // The server is read-only, so find the new primary and retry. That is safe because nothing has been written.
+      // Behind a proxy, a connection can stay open after its server has stopped being the primary.
       this.#end(true)
       await this.#servers.pollNow()
       return this.#write(statement)
     }
   }
 
-  /** Returns undefined if the replica rejects the statement as a write. */
+  /** Runs a read-only statement. Returns undefined if the replica rejects it as a write. */
   #read(statement: Statement): Promise<StatementResult | undefined> {
     const result = this.#servers.query(statement).catch((error: unknown) => {
       if (isReadOnly(error)) return undefined
@@ -96,7 +103,8 @@ export class RoutedConnection extends CheckedOutConnection {
     try {
       const response = await send(client, statement)
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
-      // The write has succeeded, even if the query for its position fails.
+      // Do not fail the write if its log position cannot be queried, because the write has succeeded. Send the
+      // session's next read to the primary instead.
       const at = await this.#writtenAt(client, statement, response).catch(() =>
         session.markInDoubt(report.system),
       )
@@ -121,8 +129,8 @@ export class RoutedConnection extends CheckedOutConnection {
       const at = this.#servers.dialect.positionAfter(header)
       return at === 'ask' ? this.#servers.positionOf(client) : at
     }
-    // A response with rows carries no GTID: `insert … returning`, a procedure call, or several statements in one
-    // string.
+    // A response with rows carries no GTID, so query the position if the statement may have committed a write. Examples
+    // are `insert … returning`, a procedure call, and several statements in one string.
     if (this.#isOpen || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
     return this.#servers.positionOf(client)
   }

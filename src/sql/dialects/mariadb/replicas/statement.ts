@@ -42,7 +42,7 @@ export function sendWithCallback(
 ): void {
   const onResult = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
     error ? done(error) : done(undefined, { rows, fields })
-  // The types declare each overload separately, and this forwards whichever one was used.
+  // Cast the method, because its types declare each overload separately and this forwards whichever one was used.
   const send = connection[method] as (...given: unknown[]) => unknown
   try {
     if (values === undefined) send.call(connection, options, onResult)

@@ -8,11 +8,12 @@ type Around = readonly [before: string, after: string]
 const known = new StatementCache((text) => aroundCondition(text) ?? false)
 
 /**
- * Rewrites a select so that it returns no rows unless `condition` holds. Returns undefined if there is no safe
- * insertion point.
+ * Rewrites a select so that it returns no rows unless `condition` holds. Returns undefined if there is no safe place to
+ * insert the condition.
  *
- * `having` also suppresses the rows of aggregates, but MariaDB then chooses its index as if there were no `limit`. So a
- * statement with a limit gets a `where` instead; a search rejects statements with both a limit and an aggregate.
+ * The condition normally goes into `having`, which also suppresses the rows of aggregates. But MariaDB then chooses its
+ * index as if there were no `limit`, so a statement with a limit gets a `where` instead. That is safe because
+ * cross-shard queries with both a limit and an aggregate are rejected.
  */
 export function withCondition(
   { method, text, options, values }: Statement,
@@ -22,7 +23,7 @@ export function withCondition(
   if (around === false) return undefined
   const sql = around[0] + condition + around[1]
   if (typeof options === 'string') return { method, text: sql, options: sql, values }
-  // `values` may be a getter on the prototype, which a spread does not copy.
+  // Copy `values` explicitly, because it may be a getter on the prototype, which a spread does not copy.
   return { method, text: sql, options: { ...options, sql, values: (options as Statement).values }, values }
 }
 
@@ -52,7 +53,7 @@ function aroundCondition(text: string): Around | undefined {
 function outermostWords(
   text: string,
 ): readonly { readonly word: string; readonly end: number }[] | undefined {
-  // With a backslash, the end of a string literal depends on sql_mode.
+  // Give up if the text has a backslash, because the end of a string literal then depends on the server's `sql_mode`.
   if (text.includes('\\')) return undefined
   const found = []
   let [depth, before] = [0, '']

@@ -4,7 +4,10 @@ import { isBroken, type MariadbServers, mayCall } from '../replicas/mariadb-serv
 import { type Rows, rowsOf, type Statement, type StatementResult, send } from '../replicas/statement.ts'
 
 export interface CheckedResult extends StatementResult {
-  /** The row returned by the ownership check after the read. If there is none, the read may have missed rows. */
+  /**
+   * The result of the query that checks, after the read, that the shard still owns the rows. If it is undefined, the
+   * rows have moved and the read may have missed some.
+   */
   readonly check: Row | undefined
   /** The connection that ran the read. It has already been returned to its pool. */
   readonly connection: PoolConnection
@@ -29,7 +32,8 @@ export function readOnShard(
   statement: Statement,
   read: (connection: PoolConnection) => Promise<CheckedResult>,
 ): Promise<CheckedResult> {
-  // On the primary a function could write without holding the slot lock, so the transaction is read-only.
+  // On the primary, run the read in a read-only transaction. Otherwise a stored function could write without holding
+  // the lock that keeps its rows from moving to another shard.
   const readOnly = async (connection: PoolConnection): Promise<CheckedResult> => {
     await rowsOf(connection, 'start transaction read only')
     const result = await read(connection).catch(async (error: unknown) => {
@@ -47,8 +51,8 @@ export function readOnShard(
 }
 
 /**
- * With the `pipelining` option, mysql2 sends a second statement in the next tick without waiting for the first
- * response. This sends both in one packet.
+ * Sends a read and its shard ownership check in one packet. With the `pipelining` option, mysql2 sends the second
+ * statement in the next tick without waiting for the first response.
  */
 function sendPipelined(
   connection: PoolConnection,

@@ -4,7 +4,10 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))
 
-/** The only collation that compares bytewise. The others ignore case, accents or trailing spaces. */
+/**
+ * The collation under which text can be merged across shards, because it compares bytewise. The others ignore case,
+ * accents or trailing spaces.
+ */
 export const EXACT = 'utf8mb4_nopad_bin'
 
 export const AGGREGATES = setOf(
@@ -12,8 +15,8 @@ export const AGGREGATES = setOf(
 )
 
 /**
- * Words allowed before a parenthesis: keywords and scalar functions. Stored functions are excluded, because only
- * administrators can see whether one is an aggregate.
+ * The words that a cross-shard query may have before a parenthesis: keywords and built-in scalar functions. Stored
+ * functions are excluded, because only administrators can see whether one is an aggregate.
  */
 const SCALAR_FUNCTIONS = setOf(
   `all and any as between binary by case char datetime decimal distinct div else exists from in index interval is join key like mod not on or regexp rlike select some then using when where xor
@@ -25,7 +28,10 @@ const SCALAR_FUNCTIONS = setOf(
   unix_timestamp upper utc_date utc_timestamp week weekday year yearweek`,
 )
 
-/** Synonyms of unsupported constructs, and keywords that would prevent splitting a statement into clauses. */
+/**
+ * Words that a cross-shard query must not contain: synonyms of unsupported constructs, and keywords that would prevent
+ * splitting the statement into clauses.
+ */
 const NEVER =
   /^(distinctrow|unique|minus|rollup|rownum|procedure|for|high_priority|sql_(\w+_result|(no_)?cache))$/
 
@@ -52,7 +58,8 @@ function refine(plan: MergePlan, select: Select): MergePlan {
     )
   for (const term of clauses.get('order') ?? []) {
     const column = /^(asc|desc)$/.test(term.at(-1)!) ? term.slice(0, -1) : term
-    // A name inside an expression may mean a column or an alias.
+    // Allow ordering only by a plain or table-qualified name. Inside an expression, a name could mean either a table
+    // column or an alias.
     if (column.length === 1 || (column.length === 3 && column[1] === '.')) continue
     refuseMerge(
       `it orders by the expression ${column.join(' ')}`,
@@ -60,7 +67,7 @@ function refine(plan: MergePlan, select: Select): MergePlan {
     )
   }
   checkGrouped(select)
-  // A `*` shifts the positions of the columns after it.
+  // Find the last `*` in the select list. It expands to several columns, so later terms are counted from the end.
   const star = selected.findLastIndex((term) => term.at(-1) === '*')
   const exact = selected.flatMap((term, i) => {
     if (term.slice(-2).join(' ') !== `collate ${EXACT}`) return []
@@ -85,7 +92,10 @@ function checkWords(words: Words): void {
   }
 }
 
-/** MariaDB takes an ungrouped column from an arbitrary row of the group, so shards could choose different values. */
+/**
+ * Rejects a grouped query that selects a column that is neither grouped nor aggregated. MariaDB takes its value from an
+ * arbitrary row of the group, so shards could choose different values.
+ */
 function checkGrouped({ clauses, names, combine, columnOf }: Select): void {
   const groups = clauses.get('group')
   if (combine === undefined) return

@@ -30,13 +30,18 @@ const BATCH_ROWS_MAX = 20_000
 
 type Tables = readonly ShardedTable[]
 
-/** The rows that one attempt of a move has staged on the target. */
+/**
+ * Identifies the rows that one attempt to move rows between shards has copied into the target shard's staging table.
+ */
 export interface StagedRows {
   readonly name: string
   parts: number
 }
 
-/** Deletes the rows of the slots without committing, and stages them on the target. Returns their digests. */
+/**
+ * Deletes the moving rows from the source shard without committing, and copies them into the target shard's staging
+ * table. Returns the row count and checksum of each table.
+ */
 export async function stageAndDeleteRows(
   from: RunSql,
   to: RunSql,
@@ -68,7 +73,8 @@ export async function stageAndDeleteRows(
       digests[table.name] = addDigests(digests[table.name]!, digest)
     }
   }
-  // Foreign keys are not checked on the source, so that nothing cascades.
+  // Foreign key checks are off on the source, so that deletes do not cascade. Check here instead that the deletes have
+  // orphaned no rows.
   for (const [i, reference] of references.entries()) {
     if ((await countOrphans(from, reference)) > orphans[i]!)
       refuseSplitReference(reference.child, reference.parent, moving)
@@ -86,8 +92,8 @@ async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignK
 }
 
 /**
- * Yields a table-and-condition SQL fragment for each range of IDs. IDs are compared bytewise: 'Kim' and 'kim' have
- * different slots but are equal in most collations.
+ * Pages through a table's moving rows, yielding an SQL fragment (table and condition) for each range of shard keys.
+ * Keys are compared bytewise: 'Kim' and 'kim' hash to different slots but are equal in most collations.
  */
 async function* pagesOf(
   runSql: RunSql,
@@ -129,7 +135,10 @@ async function digestsOf(runSql: RunSql, tables: Tables, slots: readonly number[
   return digests
 }
 
-/** The same digest as the server's. Values are numbers, dates or hexadecimal, so brackets only delimit rows. */
+/**
+ * Computes the row count and checksum of a list of `(…)` row literals, in the same way as the server does. Splitting at
+ * parentheses is safe, because the values are only numbers, dates or hexadecimal.
+ */
 function digestOfPart(part: string): Digest {
   const rows = part.split(/(?<=\)),/)
   let sum = 0n
@@ -155,14 +164,19 @@ function* partsOf({ name }: ShardedTable, rows: Awaited<ReturnType<RunSql>>): It
 }
 
 export interface InsertOptions {
-  /** The target, where the rows are staged. */
+  /** Runs SQL on the target shard, whose staging table holds the rows. */
   readonly staging: RunSql
   readonly copy: StagedRows
-  /** Undefined if the move recorded no digests; the staged rows are then the reference. */
+  /**
+   * The expected row count and checksum of each table. If the move recorded none, the staged rows are the reference.
+   */
   readonly digests: Digests | undefined
 }
 
-/** Inserts staged rows into the tables of `shard`, and verifies what the tables then hold. It does not commit. */
+/**
+ * Inserts the rows from the staging table into the application's tables on `shard`, and verifies their counts and
+ * checksums. It does not commit.
+ */
 export async function insertStagedRows(
   runSql: RunSql,
   shard: string,

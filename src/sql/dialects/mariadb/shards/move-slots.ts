@@ -12,8 +12,8 @@ import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
 const LOCK_SECONDS_MAX = 10
 
 /**
- * Fixed session settings, so that rows are copied exactly however the servers are configured. The lock timeout guards
- * against a transaction that the application left open.
+ * Fixed session settings for moving rows between shards, so that rows are copied exactly however the servers are
+ * configured. The lock timeout keeps a transaction that the application left open from blocking the move forever.
  */
 const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', autocommit = 1,
   foreign_key_checks = 1, unique_checks = 1, check_constraint_checks = 1, sql_auto_is_null = 0, sql_big_selects = 1, sql_quote_show_create = 1, max_statement_time = 0,
@@ -26,12 +26,12 @@ export async function sqlRunner(connection: Connection): Promise<RunSql> {
     return (await send(connection, { method: 'query', text, options, values: undefined })).rows
   }) as RunSql
   await runSql(SETTINGS)
-  // At `read committed` the move sees the commits of the writers it waited for, and takes no gap locks.
+  // Use `read committed`, so that the move sees the commits of the writers it waited for, and takes no gap locks.
   await runSql('set session transaction isolation level read committed')
   return runSql
 }
 
-/** Refuses schemas that the move could not copy exactly. It changes nothing. */
+/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
 export async function checkMove(
   leaving: Connection,
   arriving: Connection,
@@ -47,7 +47,10 @@ export async function checkMove(
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
 }
 
-/** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
+/**
+ * Moves hash slots and their rows from one shard to another. The source commits its deletes only after the target has
+ * inserted and verified the rows. DESIGN.md has the steps.
+ */
 export async function moveSlots(
   leaving: Connection,
   arriving: Connection,
@@ -56,7 +59,7 @@ export async function moveSlots(
   const { slots, version } = moving
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   const tables = await readTables(from, moving.tables)
-  // A cascade would delete rows that were not copied.
+  // Turn off foreign key checks, because a cascading delete would remove rows that were not copied.
   await from('set session foreign_key_checks = 0')
   await lockState(from)
   await markSlots(from, moving, 'null', 'not null')
@@ -75,14 +78,17 @@ export async function moveSlots(
   await to('commit')
 }
 
-/** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
+/**
+ * Recovers from an interrupted move between shards, so that its hash slots have an owner again. The rows go back to the
+ * source shard, or to the target if the source rejects them.
+ */
 export async function recoverMove(
   leaving: Connection,
   arriving: Connection,
   moving: MoveContext,
 ): Promise<void> {
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
-  // Disabling the checks lets rows be restored in any order.
+  // Turn off foreign key checks, so that the rows can be restored in any order.
   await from('set session foreign_key_checks = 0')
   const left = await lockState(from)
   await lockState(to)
@@ -105,18 +111,19 @@ export async function recoverMove(
       await place(from, moving.from)
       await clearStaged(from, moving)
     } catch (returning) {
-      // If the rollback fails, the lock on the source is lost, so completing the move would be unsafe.
+      // The source rejected the rows, so roll back and insert them on the target. If that rollback fails, give up: the
+      // lock on the source is then lost, so completing the move would be unsafe.
       await from('rollback to returning_rows').catch(() => Promise.reject(returning))
       await place(to, moving.to).catch((forwarding) => refuseRecovery(moving, returning, forwarding))
     }
   }
   await clearStaged(to, moving)
-  // In this order, the staged rows are deleted only after a shard has committed them.
+  // Commit the source first, so that the target's staging rows are deleted only after a shard has committed the rows.
   await from('commit')
   await to('commit')
 }
 
-/** Begins a transaction. A second attempt of a move waits here for the first. */
+/** Begins a transaction and locks the shard's state row, so that a second attempt of a move waits for the first. */
 async function lockState(runSql: RunSql) {
   await runSql('start transaction')
   return (await runSql('select version, copy, parts from dure_shards_state for update'))[0]!

@@ -8,7 +8,10 @@ import type { ShardResult } from '../../../shards/shard-result.ts'
 import { EXACT } from './grammar.ts'
 
 export interface MariadbShardResult extends ShardResult<FieldPacket> {
-  /** The time zone as reported by `isUnchangedSql`. May be empty if no field is a timestamp. */
+  /**
+   * The server connection's time zone, as the query `isUnchangedSql` reports it. May be empty if no field is a
+   * timestamp.
+   */
   readonly serverZone: string
   /** Whether mysql2 creates dates in the local time zone of this process. */
   readonly isLocalTime: boolean
@@ -16,7 +19,9 @@ export interface MariadbShardResult extends ShardResult<FieldPacket> {
 
 type Kind = 'integer' | 'decimal' | 'double' | 'time' | 'bytes' | 'text'
 
-/** Keyed by the protocol's column type codes. */
+/**
+ * Maps the column type codes of the MariaDB protocol to the kind of value, which determines how values are compared.
+ */
 const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
   ...[1, 2, 3, 8, 9, 13].map((type) => [type, 'integer'] as const),
   ...[0, 246].map((type) => [type, 'decimal'] as const),
@@ -26,12 +31,14 @@ const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
 ])
 const BINARY = 63
 const ENUM_OR_SET = 256 | 2048
-/** A `double` with fewer decimals is rounded when it is sent. */
+/**
+ * The `decimals` value of a `double` column that is sent at full precision. With fewer, the server rounds its values.
+ */
 const ALL_DECIMALS = 31
-/** MariaDB sorts longer values by a prefix only (`max_sort_length`). */
+/** The longest value that MariaDB sorts in full. It sorts longer ones by a prefix only (`max_sort_length`). */
 const SORTED_BYTES_MAX = 1_020
 
-/** The server renders a timestamp in the connection's time zone. */
+/** Whether a column is a `timestamp`, which the server renders in the connection's time zone. */
 export const isTimestamp = ({ columnType }: FieldPacket): boolean => columnType === 7
 
 function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kind | undefined {
@@ -42,7 +49,10 @@ function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kin
 
 const fieldOf = ({ fields }: MariadbShardResult, column: string) => fields.find(({ name }) => name === column)
 
-/** Refuses a result in which a value that is sorted, grouped or added is not exactly what the server has compared. */
+/**
+ * Refuses to merge shard results if a value that is sorted, grouped or summed may differ from the one that the server
+ * compared, for example because it was rounded when it was sent.
+ */
 export function checkValues(
   results: readonly MariadbShardResult[],
   { combine }: MergeOptions,
@@ -114,8 +124,8 @@ function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind,
   if (typeof value === 'number' && kind === 'integer' && !Number.isSafeInteger(value))
     refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'set pool: { supportBigNumbers: true }')
   if (!(value instanceof Date)) return
-  // A Date has no microseconds and cannot represent the hour skipped by daylight saving time. mysql2 converts
-  // '0000-00-00' to a day in 1899 or an invalid date.
+  // Refuse values that a Date cannot hold exactly. It has no microseconds and cannot represent the hour skipped by
+  // daylight saving time, and mysql2 converts '0000-00-00' to a day in 1899 or an invalid date.
   if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
     refuseMerge(`a Date may not hold ${name} exactly`, 'set pool: { dateStrings: true }')
 }

@@ -9,10 +9,10 @@ import { readOnShard } from './checked-read.ts'
 import type { MariadbShardResult } from './order-values.ts'
 import { readForSearch } from './search-read.ts'
 
-/** One search on one shard. */
+/** The state of one cross-shard query (`search`) on one shard. */
 export interface Search {
   readonly servers: MariadbServers
-  /** The map version at which the shard last gained or lost slots. */
+  /** The version of the shard map in which this shard last gained or lost hash slots. */
   readonly version: number
   readonly statements: Omit<MariadbShardResult, 'rows' | 'shard'>[]
   hasMoved: boolean
@@ -24,7 +24,7 @@ const onlyReads = (): DureError =>
     'this pool accepts only read-only statements and no streams: write through on(id) or each',
   )
 
-/** Runs a statement if it is read-only, and records it for the merge. */
+/** Runs a statement of a cross-shard query if it is read-only, and records it for merging the shards' results. */
 export async function runInSearch(search: Search, statement: Statement): Promise<StatementResult> {
   const { servers, version, statements } = search
   if (!servers.onlyReads(statement.text)) throw onlyReads()
@@ -51,7 +51,7 @@ export async function runInSearch(search: Search, statement: Statement): Promise
   return result
 }
 
-/** The connection that a search's pool hands out. */
+/** The connection that the callback of a cross-shard query (`search`) gets from its pool. */
 export class SearchConnection extends CheckedOutConnection {
   readonly #search: Search
 

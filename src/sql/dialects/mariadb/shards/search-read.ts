@@ -6,14 +6,18 @@ import { type CheckedResult, readAndCheck } from './checked-read.ts'
 import { isTimestamp } from './order-values.ts'
 import { isUnchangedCondition, isUnchangedSql } from './shard-schema.ts'
 
-/** The latest result of `isUnchangedSql` on each connection that has returned a timestamp. */
+/**
+ * Caches each connection's time zone, as the row that the query `isUnchangedSql` last returned. A connection has an
+ * entry only once it has returned a timestamp.
+ */
 const zones = new WeakMap<PoolConnection, Row>()
 const NO_ZONE: Row = { zone: '' }
 
 /**
- * Runs one statement of a search and verifies that the shard's slots have not changed since `version`. The check is
- * embedded as a condition, so any returned row proves it. A second query is needed if no rows are returned, and for the
- * first timestamps on a connection, whose time zone is not known yet.
+ * Runs one statement of a cross-shard query, and verifies that the shard has not gained or lost rows through a move
+ * since shard map `version`. The check is added to the statement as a condition, so any returned row proves it. A
+ * second query is needed if no rows are returned, and for the first timestamps on a connection, whose time zone is not
+ * known yet.
  */
 export async function readForSearch(
   connection: PoolConnection,
@@ -34,7 +38,8 @@ export async function readForSearch(
 }
 
 /**
- * A malformed statement has not run. It is sent again unmodified, so that the error quotes the application's own SQL.
+ * Returns undefined for a syntax or access error (SQLSTATE class 42), and rethrows others. The statement has not run,
+ * so the caller sends it again without Dure's added condition, and the error then quotes the application's own SQL.
  */
 function unlessMalformed(error: unknown): StatementResult | undefined {
   if ((error as { readonly sqlState?: string }).sqlState?.startsWith('42')) return undefined

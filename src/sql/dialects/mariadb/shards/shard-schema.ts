@@ -6,9 +6,12 @@ import { rowsOf } from '../replicas/statement.ts'
 import { hexOf, type RunSql } from './sharded-tables.ts'
 
 /**
- * Dure's tables on each shard. Every slot has a row, so that locking one never takes a gap lock; `since` is the map
- * version at which the slot arrived, or null while another shard owns it. `state` identifies the staged copy of the
- * rows that left last. `staged` holds incoming rows until the shard owns their slots.
+ * The bookkeeping tables that Dure creates on each shard.
+ *
+ * - `slot` has a row for every hash slot, so that locking one never takes a gap lock. `since` is the shard map version
+ *   at which the slot arrived, or null while another shard owns it.
+ * - `state` identifies the staged copy of the rows that last moved away from this shard.
+ * - `staged` holds incoming rows until the shard owns their slots.
  */
 const TABLES = [
   'dure_shards_slot (slot int primary key, since bigint)',
@@ -17,7 +20,10 @@ const TABLES = [
     primary key (copy, place))`,
 ]
 
-/** The last departure from a shard is a row of its own staging table, which needs no privileges beyond those of earlier releases. */
+/**
+ * Records the version and checksums of the latest move of rows away from this shard. The record is a row in the shard's
+ * existing staging table, so that it needs no privileges beyond those of earlier releases.
+ */
 export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
   const content = hexOf(JSON.stringify(departure))
   await runSql(
@@ -30,7 +36,7 @@ export async function readDeparture(runSql: RunSql): Promise<Departure | undefin
   return row && JSON.parse(Buffer.from(row.hex!, 'hex').toString())
 }
 
-/** Undefined if Dure has never used the shard. */
+/** Reads which hash slots the shard owns, and its shard map version. Undefined if Dure has never used the shard. */
 export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
   const rows = await runSql(
     'select version, slot from dure_shards_state left join dure_shards_slot on since is not null',
@@ -40,7 +46,10 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(rows[0].version), slots, departure: await readDeparture(runSql) }
 }
 
-/** Creates Dure's tables unless they exist. A new shard starts with the slots that the map assigns to it. */
+/**
+ * Creates Dure's bookkeeping tables on a shard unless they exist. A new shard starts with the hash slots that the shard
+ * map assigns to it.
+ */
 export async function createShard(connection: Connection, map: ShardMap, shard: string): Promise<void> {
   const runSql = (text: string) => rowsOf(connection, text)
   const isMade = await runSql('select 1 from dure_shards_state').then(
@@ -55,7 +64,8 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
   )
   await runSql('start transaction')
   try {
-    // A concurrent process blocks here until the first commits, then fails with a duplicate key.
+    // If another process is initializing the shard too, one of them blocks here until the other commits, and then fails
+    // with a duplicate key.
     await runSql(`insert into dure_shards_state (only_one, version) values (1, ${map.changedAt[shard] ?? 0})`)
     await runSql(`insert into dure_shards_slot values ${slots.join()}`)
     await runSql('commit')
@@ -66,27 +76,30 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
 }
 
 /**
- * Returns a row if the shard has owned the slot continuously since that map version. A slot that has just moved back
- * may have been absent during the read.
+ * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`.
+ * Current ownership is not enough: a slot that has just moved back may have been absent during the preceding read.
  */
 export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
-/** Like `hasSlotSql`, and locks the slot against moves until the transaction ends. */
+/**
+ * Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It also locks the slot, so that its rows
+ * cannot move to another shard until the transaction ends.
+ */
 export const lockSlotSql = (slot: number, version: number): string =>
   `${hasSlotSql(slot, version)} lock in share mode`
 
 /**
- * Returns a row if the shard has not gained or lost slots since that map version. The row identifies the connection's
- * time zone by the local time of midnight UTC in January and in July.
+ * Builds a query that returns a row if the shard has not gained or lost hash slots since shard map `version`. The row
+ * identifies the connection's time zone by the local time of midnight UTC in January and in July.
  */
 export const isUnchangedSql = (version: number): string =>
   `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone,
     crc32(@@time_zone) as zone_sum from dure_shards_state where version = ${version}`
 
 /**
- * `isUnchangedSql` as a condition for another statement; it is also false if the time zone has changed. MariaDB
- * evaluates it once, in that statement's snapshot.
+ * Builds an SQL condition that holds if the shard has not gained or lost hash slots since shard map `version`, and the
+ * connection's time zone has not changed. MariaDB evaluates it once, in the snapshot of the statement that contains it.
  */
 export const isUnchangedCondition = (version: number, zoneSum: number | undefined): string =>
   `(select version from dure_shards_state) = ${version}${zoneSum === undefined ? '' : ` and crc32(@@time_zone) = ${zoneSum}`}`

@@ -161,8 +161,8 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   /**
-   * Distributes the slots evenly over the shards; call it after adding one. `tables` names the shard key column of each
-   * table, and `without` lists shards to drain.
+   * Moves rows so that the hash slots are evenly distributed over the shards; call it after adding a shard. `tables`
+   * names the shard key column of each table, and `without` lists shards to drain.
    *
    * Guarantee: the same as for `ShardedDatabase.rebalance`. The tables must be InnoDB.
    */
@@ -173,7 +173,7 @@ export class ShardedMariadb implements AsyncDisposable {
     await this.#router.rebalance(tables, without)
   }
 
-  /** The servers of each shard. */
+  /** Returns the status of each shard's database servers. */
   async status(): Promise<Readonly<Record<string, readonly DatabaseServer[]>>> {
     const all = [...this.#databases].map(
       async ([shard, database]) => [shard, await database.status()] as const,
@@ -192,7 +192,7 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #serversOf = (shard: string): MariadbServers =>
     this.#databases.get(shard)![internal] as MariadbServers
 
-  /** Undefined when slots of the shard have moved since the map was read. */
+  /** Runs a cross-shard query on one shard. Returns undefined if rows have moved to or from it since `map` was read. */
   async #queryShard(map: ShardMap, shard: string, run: Run): Promise<MariadbShardResult | undefined> {
     const search: Search = {
       servers: this.#serversOf(shard),
@@ -212,17 +212,22 @@ export class ShardedMariadb implements AsyncDisposable {
       const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
       return { shard, rows, text, values, fields, serverZone, isLocalTime }
     } catch (error) {
-      // Checks a flag instead of the error, because libraries wrap what a pool throws.
+      // Detect a shard move by the flag rather than by the error's type, because libraries wrap the errors that a pool
+      // throws.
       if (search.hasMoved) return undefined
       throw error
     }
   }
 
-  /** In `group by` MariaDB prefers a column of the tables to an alias of the same name. */
+  /**
+   * Rejects a `group by` on an alias that has the same name as a table column, because MariaDB would group by the
+   * column.
+   */
   async #refuseShadowed(shard: string, grouped: GroupAliases): Promise<void> {
     const text =
       'select lower(column_name) as name from information_schema.columns where lower(table_name) in (?)'
-    // A string literal is never a table name, and comparing the catalog with one that contains an emoji fails.
+    // Leave out string literals: they are never table names, and comparing one that has an emoji with the catalog
+    // fails.
     const words = grouped.sources.filter((word) => !word.startsWith("'"))
     const [rows] = await this.#databases
       .get(shard)!
@@ -248,7 +253,10 @@ export class ShardedMariadb implements AsyncDisposable {
     return dialect.readReport((await rowsOf(connection, dialect.report))[0]!).position
   }
 
-  /** Closes the connection afterwards, which discards its settings and any open transaction. */
+  /**
+   * Runs a function on a connection to the shard's primary. Closes the connection afterwards, which discards its
+   * settings and any open transaction.
+   */
   async #onPrimary<Result>(
     shard: string,
     run: (connection: PoolConnection) => Promise<Result>,

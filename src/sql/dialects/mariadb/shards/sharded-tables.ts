@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 
-/** Runs a statement of a move. Every returned value is a string or null. */
+/** Runs a statement for a move of rows between shards. Every returned value is a string or null. */
 export type RunSql = (
   text: string,
 ) => Promise<readonly Readonly<Record<string, string | null>>[] & { readonly affectedRows?: number }>
@@ -72,7 +72,7 @@ export async function readForeignKeys(
   return [...keys.values()]
 }
 
-/** Refuses whatever would make a move change, add or orphan rows. */
+/** Throws if anything in the schema would cause a move between shards to change, add or orphan rows. */
 export async function checkMovable(
   runSql: RunSql,
   shard: string,

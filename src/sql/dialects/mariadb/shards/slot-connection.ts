@@ -16,29 +16,41 @@ export interface Slot {
   readonly serversOf: (shard: string) => MariadbServers
 }
 
-/** `doubted`: a statement failed, which may have rolled the transaction back. `lost`: it was rolled back. */
+/**
+ * The state of the connection's transaction. `doubted`: a statement failed, which may have rolled the transaction back.
+ * `lost`: the server has rolled it back.
+ */
 type Transaction = 'none' | 'open' | 'doubted' | 'lost'
 
 const own = (text: string): Statement => ({ method: 'query', text, options: text, values: undefined })
 
 /**
- * With `innodb_snapshot_isolation`, locking a slot that has moved since the snapshot fails, and the transaction must
- * restart.
+ * Returns false for `ER_CHECKREAD`, and rethrows other errors. With `innodb_snapshot_isolation`, that error means that
+ * the hash slot being locked has moved since the transaction's snapshot, so the transaction must restart.
  */
 function unlessChanged(error: unknown): false {
   if ((error as { readonly code?: unknown }).code === 'ER_CHECKREAD') return false
   throw error
 }
 
-/** The connection that the pool of `on(id)` hands out. Every write runs in a transaction that has locked the slot. */
+/**
+ * The connection that the pool of `on(id)` hands out. Every write runs in a transaction that has locked the ID's hash
+ * slot, so that its rows cannot move to another shard meanwhile.
+ */
 export class SlotConnection extends CheckedOutConnection {
   readonly #slot: Slot
   readonly #driver: Driver
   #route: SlotRoute | undefined
-  /** Held from the first write until release, so that `last_insert_id()` refers to this connection's writes. */
+  /**
+   * The connection to the shard's primary. It is held from the first write until release, so that `last_insert_id()`
+   * refers to this connection's writes.
+   */
   #primary: RoutedConnection | undefined
   #transaction: Transaction = 'none'
-  /** `set transaction` statements, kept for replay until the transaction has started on the slot's owner. */
+  /**
+   * The `set transaction` statements received so far. They are kept so that they can be sent again if the transaction
+   * has to start on another shard.
+   */
   #settings: Statement[] = []
   /** Serializes statements, so that one sent without awaiting cannot run after an error has ended the transaction. */
   #lastStatement: Promise<unknown> = Promise.resolve()
@@ -62,7 +74,8 @@ export class SlotConnection extends CheckedOutConnection {
         throw new DureError('invalid', `rows may move to another shard while a stream reads them: ${advice}`)
       }
       await this.#requireOpen()
-      // A stream's errors bypass this class.
+      // This class does not see a stream's errors, so check before the next statement whether the transaction is still
+      // open.
       this.#transaction = 'doubted'
       this.#held().stream(statement, command)
     }).catch((error: unknown) => process.nextTick(() => command.emit('error', error)))
@@ -115,7 +128,9 @@ export class SlotConnection extends CheckedOutConnection {
     return this.#runAutocommit(statement)
   }
 
-  /** Returns undefined if the statement turns out to write. */
+  /**
+   * Runs a read-only statement on the shard that owns the rows. Returns undefined if the statement turns out to write.
+   */
   async #read(statement: Statement): Promise<StatementResult | undefined> {
     for (const route = this.#route!; ; await route.refresh()) {
       try {
@@ -131,7 +146,7 @@ export class SlotConnection extends CheckedOutConnection {
     }
   }
 
-  /** Wraps a single statement in a transaction, so that the slot stays locked until it commits. */
+  /** Wraps a single statement in a transaction, so that its rows cannot move to another shard until it commits. */
   async #runAutocommit(statement: Statement): Promise<StatementResult> {
     await this.#begin(own('start transaction'))
     const response = await this.#runInTransaction(statement).catch(async (error: unknown) => {
@@ -152,7 +167,10 @@ export class SlotConnection extends CheckedOutConnection {
     }
   }
 
-  /** After a deadlock MariaDB has rolled back, and would autocommit each further statement. */
+  /**
+   * Throws if MariaDB has rolled the transaction back, as it does after a deadlock. Otherwise each further statement
+   * would autocommit.
+   */
   async #requireOpen(): Promise<void> {
     if (this.#transaction === 'doubted') {
       const isOpen = await this.#finds('select 1 from dual where @@in_transaction')
@@ -165,7 +183,7 @@ export class SlotConnection extends CheckedOutConnection {
     })
   }
 
-  /** Starts the transaction on the shard that owns the slot. */
+  /** Starts the transaction on the shard that currently owns the ID's hash slot. */
   async #begin(statement: Statement): Promise<StatementResult> {
     const route = this.#route!
     try {
@@ -196,7 +214,7 @@ export class SlotConnection extends CheckedOutConnection {
     return response
   }
 
-  /** Ending the connection rolls back whatever is open on it. */
+  /** Closes the connection, which rolls back any open transaction, and rethrows the error. */
   #fail(error: unknown): never {
     this.#drop(true)
     this.#transaction = 'none'

@@ -1,7 +1,10 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { wordsOf } from '../replicas/read-only-statement.ts'
 
-/** `rows`: can end a transaction only by failing. `of-last`: the same, and refers to the previous statement. */
+/**
+ * How a statement affects a transaction. `rows` is an ordinary query or write, which can end a transaction only by
+ * failing. `of-last` is the same, but refers to the result of the previous statement.
+ */
 export type StatementKind = 'setting' | 'begin' | 'commit' | 'rollback' | 'rows' | 'of-last'
 
 const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
@@ -14,8 +17,8 @@ const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
 ]
 
 /**
- * Rejects any statement that is not known to leave a transaction open. Many cause an implicit commit in MariaDB, which
- * would release the slot lock.
+ * Classifies a statement, and rejects any that is not known to leave a transaction open. Many cause an implicit commit
+ * in MariaDB, which would release the lock that keeps the rows from moving to another shard.
  */
 export function kindOf(text: string): StatementKind {
   const words = [...wordsOf(text)]

@@ -26,13 +26,13 @@ export async function checkOut(pool: Pool): Promise<CheckedOutClient> {
 /** A second pool with the settings and the `connect` listeners of `pool`. */
 export function clonePool(pool: Pool, overrides: PoolConfig): Pool {
   const SamePool = pool.constructor as new (options: PoolConfig) => Pool
-  // The password is not enumerable.
+  // Copy the password explicitly, because it is not enumerable and the spread would miss it.
   const clone = new SamePool({ ...pool.options, password: pool.options.password, ...overrides })
   clone.on('connect', (client) => pool.emit('connect', client))
   clone.on('error', ignore)
   return clone
 }
 
-/** Opens a connection like those of a pool, beyond its limit. Releasing it closes it. */
+/** Opens an extra connection with a pool's settings, which does not count against its limit. Releasing it closes it. */
 export const checkOutSpare = (pool: Pool, overrides?: PoolConfig): Promise<CheckedOutClient> =>
   checkOut(clonePool(pool, { ...overrides, maxUses: 1 }))

@@ -1,6 +1,9 @@
 import { type ConnectionOptions, parse } from 'pg-connection-string'
 
-/** The user information ends at the last `@` before the path, as it does for `pg`. */
+/**
+ * Splits a PostgreSQL URL into scheme with credentials, hosts, path and query. The credentials end at the last `@`
+ * before the path, as they do for `pg`.
+ */
 const PARTS = /^(postgres(?:ql)?:\/\/(?:[^/?#]*@)?)([^/?#]*)([^?#]*)(?:\?([^#]*))?/
 
 export const isPostgresUrl = (url: unknown): url is string => typeof url === 'string' && PARTS.test(url)
@@ -31,7 +34,7 @@ export function serverNameOf(url: string): string {
   return `${host ?? authority}${port === undefined ? '' : `:${port}`}${path}`
 }
 
-/** The URL without its password and its parameters, which may contain another one. */
+/** Returns the URL without its password and without its query parameters, which may also contain a password. */
 export function withoutSecrets(url: string): string {
   const [, start = '', authority = '', path = ''] = PARTS.exec(url) ?? []
   return `${start.replace(/(\/\/[^:]*):.*@$/s, '$1@')}${authority}${path}`

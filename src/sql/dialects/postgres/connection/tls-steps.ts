@@ -1,11 +1,16 @@
 import { parameterOf } from './postgres-url.ts'
 
-/** One way to connect to a host. A later step is tried only if the previous one failed in the way that it expects. */
+/**
+ * One TLS setting with which to try a host. It is tried only if the previous attempt failed with an error that
+ * `follows` accepts.
+ */
 export interface TlsStep {
   /** The `sslmode`, as libpq defines it. Undefined leaves the decision to the `ssl` setting of pg. */
   readonly sslmode: string | undefined
   readonly follows?: (error: unknown) => boolean
-  /** Logged when this step succeeds, because pg alone would have refused the connection. */
+  /**
+   * A warning to log if a connection succeeds with this setting, because pg alone would have refused the connection.
+   */
   readonly warning?: string
 }
 
@@ -14,7 +19,10 @@ const messageOf = (error: unknown): string => String((error as Error | undefined
 const isUntrusted = (error: unknown): boolean =>
   /CERT|UNABLE_TO_VERIFY|INVALID_(CA|PURPOSE)/.test(String((error as { code?: unknown } | undefined)?.code))
 const lacksTls = (error: unknown): boolean => /does not support SSL/.test(messageOf(error))
-/** Both come from `pg_hba.conf`. Before PostgreSQL 14 the words were "SSL on" and "SSL off". */
+/**
+ * These two recognize a `pg_hba.conf` rejection of an encrypted or an unencrypted connection. Before PostgreSQL 14, the
+ * messages said "SSL on" and "SSL off".
+ */
 const refusesTls = (error: unknown): boolean => /pg_hba.*SSL (encryption|on)/.test(messageOf(error))
 const refusesPlaintext = (error: unknown): boolean => /pg_hba.*(no encryption|SSL off)/.test(messageOf(error))
 

@@ -53,7 +53,9 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
       if (!reportsStatus) this.connection?.on('readyForQuery', ({ status }) => (this.#status = status))
     }
 
-    /** Older versions of pg lack this method. */
+    /**
+     * Returns the transaction status. Older versions of pg lack this method, so for them the status is tracked here.
+     */
     override getTransactionStatus(): never {
       return (reportsStatus ? super.getTransactionStatus() : this.#status) as never
     }
@@ -67,7 +69,8 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
 
     async #connect(): Promise<void> {
       const { wanted = 'any', url } = this.#route
-      // Until the pool has added its listener, an error would end the process. The next statement fails instead.
+      // Add an error listener, because an error before the pool adds its own would crash the process. The next
+      // statement fails instead.
       this.on('error', () => undefined)
       try {
         await super.connect()
@@ -88,7 +91,8 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
   class RetryingPool extends driver.Pool {
     override connect(given?: unknown): never {
       const callback = given as Callback | undefined
-      // With callbacks, because nearly every call finds an open connection and should cost no promise.
+      // Connects, and retries with the next host or TLS setting after a failure. It uses callbacks, because nearly
+      // every call finds an open connection and should not allocate a promise.
       const attempt = (left: number, done: Callback): void =>
         super.connect((error, client, release) =>
           error && left > 1 && routes.hasAlternative(error)
@@ -122,10 +126,13 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
   }
 }
 
-/** Chooses the route of the next connection. A route stays in use until a connection on it fails. */
+/**
+ * Chooses the host and TLS setting (the route) for the next connection. A route stays in use until a connection on it
+ * fails.
+ */
 class Routes {
   readonly #all: readonly Route[]
-  /** URLs whose certificate was verified once. They never fall back to a weaker step. */
+  /** The URLs of hosts whose certificate has passed verification. They never fall back to a weaker TLS setting. */
   readonly #verified = new Set<string>()
   readonly #warned = new Set<Route>()
   readonly #retryable = new WeakSet<object>()
@@ -133,7 +140,7 @@ class Routes {
 
   constructor(url: string, hasSslSetting: boolean) {
     const urls = splitHosts(url)
-    // With a single host, the attribute is ignored.
+    // With a single host, `target_session_attrs` is ignored.
     const attrs = urls.length > 1 ? parameterOf(url, 'target_session_attrs') : undefined
     const passes = attrs === 'prefer-standby' ? ['standby', 'any'] : [attrs]
     this.#all = passes
@@ -165,12 +172,12 @@ class Routes {
       ? undefined
       : later.find(({ host, follows }) => host === route.host && follows?.(error))
     const nextHost = later.find(({ host }) => host !== route.host) ?? this.#all[0]!
-    // As in libpq, a server that rejects the user ends the search.
+    // Try the next host only if this one is unreachable. As in libpq, a server that rejects the user ends the attempts.
     const isUnreachable = isTransientServerError(error) || (error as { code?: unknown }).code === 'ENOTFOUND'
     if (weaker !== undefined || (isUnreachable && nextHost.host !== route.host))
       this.#retryable.add(error as object)
     const firstStep = this.#all.find(({ host }) => host === route.host)!
-    // Several connections may fail together; only the first failure advances the route.
+    // Several connections may fail together, so only the first failure switches to the next host or TLS setting.
     if (this.current === route) this.current = weaker ?? (isUnreachable ? nextHost : firstStep)
   }
 }

@@ -33,7 +33,8 @@ export function openServers({
   limits,
   onStatus,
 }: OpenServers): PostgresServers {
-  // The roles are discovered, so a host that several host lists name is one server.
+  // Expand multi-host URLs and remove duplicates. Each server is asked for its role, so a host that appears in several
+  // host lists is only one server.
   const hosts = urls.flatMap((url) => splitHosts(url).map((each) => ({ url: each, isListed: each !== url })))
   const distinct = hosts.filter(
     ({ url, isListed }, i) =>
@@ -62,7 +63,10 @@ export function routedPool(driver: Driver, servers: PostgresServers, route: Rout
   return pool
 }
 
-/** The `query` method of a routed pool. Most statements are standalone reads, which skip creating a client. */
+/**
+ * The `query` method of the read/write splitting pool. Most statements are standalone reads, which run without creating
+ * a client object.
+ */
 function poolQuery(
   { query }: Pool,
   servers: PostgresServers,
@@ -79,8 +83,8 @@ function poolQuery(
 }
 
 /**
- * A pool for one search. It inherits from the pool of its shard, because creating a new pool costs as much as the
- * search.
+ * Creates the pool for one cross-shard query on one shard. It inherits from the shard's pool, because constructing a
+ * new pool would cost as much as the query.
  */
 export function searchPool(pool: Pool, servers: PostgresServers, ownership: OwnershipCheck): Pool {
   const guarded = Object.create(pool) as Pool

@@ -14,7 +14,7 @@ export class PostgresServer extends PooledServer<PoolClient> {
     this.#report = report
     this.pool = pool
     pool.on('connect', () => {
-      // The server may have restarted at an earlier position.
+      // On each new connection, forget the cached replay position: the server may have restarted at an earlier one.
       this.probe.resetPosition()
     })
   }

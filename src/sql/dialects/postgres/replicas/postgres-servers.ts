@@ -9,22 +9,25 @@ import { lsnOf, waitForPositionStatement } from './probe-queries.ts'
 import { type Statement, send } from './statement.ts'
 import { StatementClassifier } from './statement-classifier.ts'
 
-/** A query cancelled by its caller or by a timeout is not retried. */
+/** The SQLSTATE of a query cancelled by its caller or by a timeout. Such a query is not retried. */
 const CANCELLED = '57014'
-/** A write on a read-only server. */
+/** The SQLSTATE of a write on a read-only server. */
 export const READ_ONLY = '25006'
-/** The table or schema does not exist, or the row was deleted after the transaction's snapshot. */
+/**
+ * The SQLSTATEs for a missing table or schema, and for a row that was deleted after the transaction's snapshot. From a
+ * shard ownership check, they mean that the shard does not own the rows.
+ */
 const MISSING = /^(42P01|3F000|40001)$/
-/** The connection has lost a prepared statement, as it does behind some poolers. */
+/** The SQLSTATE of an unknown prepared statement. Connections lose theirs behind some connection poolers. */
 const NOT_PREPARED = '26000'
 /** Ends the implicit transaction of a pipeline, so that the next statement gets a new snapshot at any isolation level. A `commit` alone would log a warning. */
 const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
 
-/** Statements that change a setting beyond their transaction. */
+/** Matches statements that change a setting for the whole session rather than for one transaction. */
 const SESSION_SETTING =
   /(^|;)\s*set\s+(?!local\b|transaction\b|constraints\b)|\bset_config\s*\([^;]*?,\s*false\s*\)/i
 
-/** The rows that a statement refers to have moved to another shard. */
+/** Thrown when the rows that a statement refers to have moved to another shard. */
 export class Moved extends Error {}
 
 export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServer> {
@@ -51,12 +54,13 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   }
 
   /**
-   * Runs a read on a replica that has reached the session's position, or on the primary. `check` runs afterwards on the
-   * same connection. If it returns no row, the read may have missed rows and fails with `Moved`.
+   * Runs a read on a replica that has replayed the session's writes, or else on the primary. `check`, a shard ownership
+   * query, runs afterwards on the same connection. If it returns no row, the read may have missed rows and fails with
+   * `Moved`.
    */
   query(statement: Statement, check?: ExtraStatement): Promise<QueryResult> {
     const { config, values } = statement
-    // A view can hide a function that writes: then a replica refuses the statement.
+    // Set if a replica refuses the statement as a write, which happens when a view hides a function that writes.
     let isWrite = false
     const run: Run<PoolClient, QueryResult> = (client, done) => {
       const end = (error: unknown, result?: QueryResult): void => {
@@ -86,7 +90,8 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     return (_, done) =>
       sendPipeline(client, { before, config, values, after }, (error, result, { completed, rows }) => {
         if (error) {
-          // The connection may be left in a transaction. This error makes the pool end it.
+          // If the pipeline failed partway through the statements before the read, the connection may be left in a
+          // transaction. Report an error that makes the pool close it.
           if (completed > 0 && completed < before.length)
             return done(new Error('the position check before a read was interrupted', { cause: error }))
           if (isBroken(error) || this.isFinal(error)) return done(error)
@@ -112,7 +117,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
       if (!error) return rows[1] !== undefined ? done(undefined, result) : done(new Moved())
       if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
       else if (!MISSING.test(codeOf(error))) return done(error)
-      // Running the statements separately shows which one failed.
+      // It is unclear whether the read or the ownership check failed, so run them again separately.
       querySeparately()
     })
   }
@@ -125,7 +130,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     return error instanceof Moved || codeOf(error) === CANCELLED
   }
 
-  /** Wrong passwords and the like. */
+  /** Whether retrying cannot fix the error, as for a wrong password, an unknown database or a missing privilege. */
   protected isPermanent(error: unknown): boolean {
     return /^(28|3D|42)/.test(codeOf(error))
   }
@@ -134,7 +139,10 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     return this.hidesPosition ? 0n : BigInt((await client.query(positionSql(isAsync))).rows[0].at)
   }
 
-  /** Whether the primary denies the WAL functions. It then serves all reads, so the positions of writes do not matter. */
+  /**
+   * Whether the primary denies access to the functions that report its WAL position. It then serves all reads itself,
+   * so the WAL positions of writes need not be recorded.
+   */
   get hidesPosition(): boolean {
     return this.table.primaryReport?.hidesPosition === true
   }
@@ -179,7 +187,9 @@ export async function hasRow(client: PoolClient, check: string, values?: string[
   }
 }
 
-/** Whether the connection is unusable. It survives server errors, except those that close it. */
+/**
+ * Whether an error has left the connection unusable. It stays usable after a server error, unless that error closes it.
+ */
 export function isBroken(error: unknown): boolean {
   if (error instanceof Moved) return false
   const { severity, code } = error as { readonly severity?: unknown; readonly code?: unknown }

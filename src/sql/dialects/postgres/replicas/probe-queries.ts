@@ -7,9 +7,10 @@ const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bi
   pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version`
 
 /**
- * A role without access to `pg_stat_wal_receiver` sees a new timeline only when the replica writes it to its control
- * file, within `checkpoint_timeout`. Clones share the system identifier, so the start time distinguishes them. The
- * timeline is the first eight hexadecimal digits of a WAL file name.
+ * Queries a server's system identifier, replication role, WAL position and timeline. A database user without access to
+ * `pg_stat_wal_receiver` sees a new timeline only when the replica writes it to its control file, within
+ * `checkpoint_timeout`. Clones share the system identifier, so the start time distinguishes them. A primary's timeline
+ * is the first eight hexadecimal digits of its WAL file name.
  */
 const REPORT_SQL = `
 select system_identifier::text as system, ${ROLE_COLUMNS},
@@ -19,16 +20,23 @@ select system_identifier::text as system, ${ROLE_COLUMNS},
   else ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int end as epoch
 from pg_control_system()`
 
-/** For a server that denies the WAL functions, as Aurora does. */
+/**
+ * The fallback status query, which asks only for the role. It is for servers that deny the WAL functions, such as
+ * Aurora.
+ */
 const ROLE_REPORT_SQL = `select '0' as system, ${ROLE_COLUMNS}, '0' as at, 0 as epoch, 'true' as hides_position`
 
 function isDenied(error: unknown): boolean {
   const { code, message } = error as { readonly code?: unknown; readonly message?: unknown }
-  // Aurora answers 0A000 for the functions of replicas, and 55000 with a remark on `wal_level` for those of the primary.
+  // 42501 is a missing privilege. Aurora returns 0A000 for a replica's WAL functions, and 55000 with a mention of
+  // `wal_level` for the primary's.
   return code === '42501' || code === '0A000' || (code === '55000' && /wal_level/.test(String(message)))
 }
 
-/** Asks one server about itself, on any of its connections. Once the WAL functions were denied, it asks only for the role. */
+/**
+ * Queries one server's role and WAL position, on any of its connections. Once the server has denied the WAL functions,
+ * it queries only the role.
+ */
 export class ReportQuery {
   #text = REPORT_SQL
 
@@ -45,7 +53,7 @@ export class ReportQuery {
 
 const POSITION_SQL = `select pg_wal_lsn_diff(pg_last_wal_replay_lsn(), '0/0') as at`
 
-/** The first version that has `WAIT FOR`. */
+/** The first PostgreSQL version that has the `WAIT FOR` command, which waits for a replica to replay a WAL position. */
 const WAITING_VERSION = 19_00_00
 
 export const lsnOf = (at: bigint): string =>

@@ -12,7 +12,8 @@ export function isReadOnlyStatement(text: string, isSideEffectFree: (name: strin
       isFirst = false
     }
     if (word === '(' && isCall(before) && !isSideEffectFree(nameOf(before))) return false
-    // "for" also occurs in substring(… for …), so only the word after it indicates a lock.
+    // A write keyword, a second statement or unreadable input rules out a replica, and so does a row lock such as `for
+    // update`. A lock is recognized by the word after "for", which also occurs in substring(… for …).
     if (WRITE_KEYWORDS.has(word) || word === ';' || word === '') return false
     if (before === 'for' && LOCK_KEYWORDS.has(word)) return false
     before = word
@@ -48,8 +49,9 @@ const nameOf = (word: string): string =>
   word.startsWith('"') ? word.slice(1, -1).replaceAll('""', '"') : word
 
 /**
- * The alternatives, in order: whitespace and comments; string literals with their prefix; quoted identifiers; words,
- * numbers and parameters; dollar-quoted strings; anything else. An unterminated literal does not match.
+ * Matches one SQL token. The alternatives, in order: whitespace and comments; string literals with their prefix; quoted
+ * identifiers; words, numbers and parameters; dollar-quoted strings; anything else. An unterminated literal does not
+ * match.
  */
 const TOKEN =
   /(\s+|--[^\n]*)|(?:[eE]'(?:[^'\\]|\\[\s\S]|'')*'|'(?:[^']|'')*')|("(?:[^"]|"")*")|(\$\d+|[\w\u0080-\uffff][\w$\u0080-\uffff]*)|\$([a-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$[\s\S]*?\$\4\$|([^'"\\$])/iy

@@ -15,20 +15,22 @@ const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
 const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: undefined }
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
-/** Keeps statements off a shard that no longer owns their rows. The queries may change after `moved` is called. */
+/**
+ * The queries that verify that a shard still owns the rows a statement uses. They may change after `moved` is called.
+ */
 export interface OwnershipCheck {
-  /** Runs after each read. No row means that the read may have missed rows. */
+  /** The query to run after each read. If it returns no row, rows have moved and the read may have missed some. */
   readonly afterRead: ExtraStatement
   /**
-   * Runs before the first statement of each transaction. No row means that it must not write on this shard. Undefined
-   * for a read-only pool.
+   * The query to run before the first statement of each transaction. If it returns no row, the transaction must not
+   * write on this shard. Undefined for a read-only pool.
    */
   readonly beforeWrite: string | undefined
-  /** Called when a transaction has passed `beforeWrite`. */
+  /** Called when `beforeWrite` has confirmed that a transaction may write on this shard. */
   readonly onEnter?: () => void
   /** Called with each read and its result. */
   readonly onRead?: (statement: Statement, result: QueryResult) => void
-  /** Called when a check fails. Returns the servers of the new owner. */
+  /** Called when an ownership check fails. Returns the servers of the shard that now owns the rows. */
   moved(): Promise<PostgresServers>
 }
 
@@ -52,19 +54,22 @@ export async function readWithOwnershipCheck(
   }
 }
 
-/** Where a client's statements go: routed one by one, or all to one kind of server. */
+/** Which server runs a client's statements: chosen for each statement, always the primary, or always a replica. */
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * The client that a routed pool hands out. Libraries connect before they have a statement, so the real connection is
- * acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection until
- * release, so that a transaction sees its own writes.
+ * The client that the read/write splitting pool hands out. Libraries connect before they have a statement, so the real
+ * connection is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection
+ * until release, so that a transaction sees its own writes.
  */
 export class RoutedClient extends EventEmitter {
   #servers: PostgresServers
   readonly #route: Route
   readonly #ownership: OwnershipCheck | undefined
-  /** The transaction's opening statements, kept for replay until it has passed the ownership check. */
+  /**
+   * The statements that opened the transaction, such as `begin`. They are kept until the shard ownership check has
+   * passed, so that they can be sent again to another shard.
+   */
   #opening: Statement[] = []
   #holding: Promise<ServerConnection<PoolClient>> | undefined
   #held: PoolClient | undefined
@@ -73,7 +78,7 @@ export class RoutedClient extends EventEmitter {
   #reads: Promise<unknown> | undefined
   #isReleased = false
   #afterStream: (() => void) | undefined
-  /** Whether the client may have made a write whose position the session has not recorded. */
+  /** Whether the client may have made a write whose WAL position the read-your-writes session has not recorded yet. */
   #hasWritten = false
   /** Whether a statement mentioned `synchronous_commit`, so that a commit may return before it is flushed. */
   #isAsync = false
@@ -110,7 +115,10 @@ export class RoutedClient extends EventEmitter {
     return this.#held?.getTransactionStatus() ?? 'I'
   }
 
-  /** The backend process of the connection that this client holds. It is null until a statement has taken one, as `begin` does. */
+  /**
+   * The PostgreSQL backend process ID of the connection that this client holds. It is null until a statement such as
+   * `begin` has acquired a connection.
+   */
   get processID(): number | null {
     return (this.#held as { readonly processID?: number } | undefined)?.processID ?? null
   }
@@ -141,7 +149,8 @@ export class RoutedClient extends EventEmitter {
         void this.#servers.pollNow()
         throw error
       }
-      // Nothing has been written, so a retry is safe. Behind a proxy, a connection can outlive its server's role.
+      // The server is read-only, so find the new primary and retry. That is safe because nothing has been written.
+      // Behind a proxy, a connection can stay open after its server has stopped being the primary.
       this.#releaseConnection(true)
       await this.#servers.pollNow()
       return this.#write(statement)
@@ -165,7 +174,7 @@ export class RoutedClient extends EventEmitter {
     return result
   }
 
-  /** Wraps a single statement in a transaction, so that the slot stays locked until it commits. */
+  /** Wraps a single statement in a transaction, so that its rows cannot move to another shard until it commits. */
   async #runWithOwnershipCheck(ownership: OwnershipCheck, statement: Statement): Promise<QueryResult> {
     if (ownership.beforeWrite === undefined) {
       throw new DureError(
@@ -223,7 +232,8 @@ export class RoutedClient extends EventEmitter {
     try {
       const result = await send(client, statement)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
-      // The write has succeeded, even if the query for its position fails.
+      // Record the write's WAL position. If that query fails, the write has still succeeded, so only send the session's
+      // next read to the primary.
       await this.#servers.positionOf(client, this.#isAsync).then(
         (at) => this.#servers.recordWrite(report, session, at),
         () => session.markInDoubt(report.system),
@@ -236,7 +246,7 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  /** Commits and queries the primary's position in one round trip. */
+  /** Commits and queries the primary's WAL position in one round trip. */
   async #commit(): Promise<QueryResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
@@ -253,7 +263,10 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  /** A cursor or stream occupies its connection until all rows are read, so it uses the held connection. */
+  /**
+   * Runs a cursor or a stream. It occupies its connection until all rows are read, so it uses the connection that this
+   * client holds until release, not a borrowed one.
+   */
   async #submit(
     query: Submittable & { handleError?(error: unknown, connection: unknown): void },
   ): Promise<void> {
@@ -273,8 +286,8 @@ export class RoutedClient extends EventEmitter {
       const { session } = this.#servers
       const { client, report } = await this.#hold()
       this.#hasWritten = true
-      // This class is not notified when the stream ends. Until the client is released, its reads use the same
-      // connection.
+      // The stream may write, and this class is not notified when it ends, so the session is later marked to read from
+      // the primary. Until the client is released, its own reads use the same connection.
       if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
       client.query(query)
     } catch (error) {

@@ -30,12 +30,15 @@ export class StatementClassifier {
     return this.#cache.of(text)
   }
 
-  /** The names of the aggregate functions. Each refresh creates a new set. */
+  /** The names of the server's aggregate functions. Each reload from the catalog creates a new set. */
   get aggregates(): ReadonlySet<string> {
     return this.#aggregates
   }
 
-  /** Reloads the function lists through the first probe that calls this, at most once per `REFRESH_MS`. */
+  /**
+   * Reloads the lists of side-effect-free and aggregate functions from the server behind `probe`. It does so at most
+   * once per `REFRESH_MS`, however many servers it is called for.
+   */
   refresh(probe: Probe): Promise<void> {
     if (performance.now() - this.#readAtMs < REFRESH_MS) return Promise.resolve()
     this.#refreshing ??= this.#read(probe).finally(() => {

@@ -4,7 +4,10 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 
 export const postgresGrammar: Grammar = { wordsOf, fold: (name) => name, refine }
 
-/** In `order by` a name with `collate` is an expression, so it means a column of the tables and never an alias. */
+/**
+ * Rejects `order by name collate …` if the result's column of that name is not the table's column. With `collate` the
+ * name is an expression, so PostgreSQL sorts by the table's column and never by an alias.
+ */
 function refine(plan: MergePlan, select: Select): MergePlan {
   for (const [word, next] of select.clauses.get('order') ?? []) {
     if (next !== 'collate') continue
@@ -24,7 +27,7 @@ function termsCalled(name: string, { clauses, selected, names }: Select): readon
   if (place < 0) return []
   const stars = selected.flatMap((term, i) => (term.at(-1) === '*' ? [i] : []))
   if (stars.length === 0 || place < stars[0]!) return [selected[place]!]
-  // A `*` shifts the positions of the columns after it.
+  // A `*` expands to several columns, so for the terms after it, count the position from the end.
   const shifted = place - names.length + selected.length
   if (shifted > stars.at(-1)!) return [selected[shifted]!]
   const listed = clauses.get('select')!

@@ -20,7 +20,10 @@ const CREATE_IDS = 'create temporary table dure_moving (id text collate "C" prim
 const isMoving = (alias: string, { key }: ShardedTable): string =>
   `exists (select from pg_temp.dure_moving m where m.id = ${alias}.${key}::text collate "C")`
 
-/** `alias.*` means the whole row even if a column has the name of the alias. */
+/**
+ * Builds a query for the text form of each row that moves to another shard. It uses `moved.*`, which means the whole
+ * row even if the table has a column called `moved`.
+ */
 const movingRows = (table: ShardedTable): string =>
   `select (moved.*)::text as content from ${table.relation} moved where ${isMoving('moved', table)}`
 
@@ -40,7 +43,10 @@ async function digestsOf(runSql: RunSql, tables: Tables, rowsOf = movingRows): P
   return digests
 }
 
-/** Copies the rows of the slots into the target's staging table and deletes them, without committing. Returns their digests. */
+/**
+ * Copies the moving rows into the target shard's staging table and deletes them from the source, without committing.
+ * Returns the row count and checksum of each table.
+ */
 export async function stageAndDeleteRows(
   from: RunSql,
   to: RunSql,
@@ -52,7 +58,7 @@ export async function stageAndDeleteRows(
   const digests = await digestsOf(from, tables)
   for (const table of tables) await stage(from, to, table.name, movingRows(table))
   if (tables.length === 0) return digests
-  // Foreign keys are checked at the end of a statement, so in one statement the order of the tables does not matter.
+  // Delete from all tables in one statement. Foreign keys are checked at its end, so the table order does not matter.
   const deletions = tables.map(
     (table, i) =>
       `d${i} as (delete from ${table.relation} moved where ${isMoving('moved', table)} returning (moved.*)::text as content)`,
@@ -79,16 +85,19 @@ async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<num
   await runSql('analyze pg_temp.dure_moving')
 }
 
-/** A row that stays must not refer to one that moves: a cascade would delete or change it. */
+/**
+ * Throws if a row that stays on this shard has a foreign key to a row that moves, because a cascade would delete or
+ * change it.
+ */
 async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): Promise<void> {
   for (const reference of await readForeignKeys(runSql, tables)) {
     const [child, parent] = [reference.child, reference.parent].map((name) =>
       tables.find((table) => table.name === name),
     )
-    // The schema has changed since it was checked.
+    // A referencing table that is not sharded can appear here only if the schema has changed since it was checked.
     if (child === undefined) refuseSplitReference(reference.child, reference.parent, move)
     const parents = `${parent!.relation} parent where ${isMoving('parent', parent!)}`
-    // The lock keeps writers of other slots from adding a reference after the check.
+    // Lock the referenced rows, so that writers of rows that stay cannot add a reference to them after the check.
     if (reference.cascades) await runSql(`select count(*) from (select from ${parents} for update) locked`)
     const staying = await runSql(
       `select from ${child.relation} child, ${parents} and ${reference.condition} and not ${isMoving('child', child)} limit 1`,
@@ -97,7 +106,10 @@ async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): 
   }
 }
 
-/** Streams rows in chunks of bounded size. They are copied in the server's text format, so that nothing is rounded. */
+/**
+ * Copies rows into the target shard's staging table, in chunks of bounded size. They are copied in the server's text
+ * format, so that nothing is rounded.
+ */
 export async function stage(from: RunSql, to: RunSql, table: string, rows: string): Promise<void> {
   const chunks = `select array_agg(content)::text as value from (
     select content, sum(octet_length(content)) over (rows unbounded preceding) / ${CHUNK_BYTES} as chunk from (${rows}) copied
@@ -122,7 +134,10 @@ async function* fetchAll(runSql: RunSql, query: string, count: number): AsyncIte
 
 export const literalOf = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
-/** Digests of the staged rows as the tables would hold them, for a move that has recorded none. */
+/**
+ * Computes each table's row count and checksum from the staging table, with the rows formatted as the tables would hold
+ * them. Used to recover a move that recorded no checksums.
+ */
 export const stagedDigests = (runSql: RunSql, tables: Tables): Promise<Digests> =>
   digestsOf(
     runSql,
@@ -131,7 +146,10 @@ export const stagedDigests = (runSql: RunSql, tables: Tables): Promise<Digests> 
       `select content::${relation}::text as content from dure_shards.staged where into_table = ${literalOf(name)}`,
   )
 
-/** Inserts the shard's staged rows into their tables, and verifies what the tables then hold. It does not commit. */
+/**
+ * Inserts the rows from the shard's staging table into the application's tables, and verifies their counts and
+ * checksums. It does not commit.
+ */
 export async function insertStagedRows(
   runSql: RunSql,
   shard: string,
@@ -155,7 +173,7 @@ export async function insertStagedRows(
   const names = tables.map(({ name }) => name)
   try {
     if (tables.length > 0) await runSql(`with ${insertions} select`, names)
-    // A deferred constraint must fail now, while the source can still roll back.
+    // Check deferred constraints now, while the source shard can still roll back its deletes.
     await runSql('set constraints all immediate')
   } catch (error) {
     const { code, table } = error as { readonly code?: string; readonly table?: string }

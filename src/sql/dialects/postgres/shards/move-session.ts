@@ -1,6 +1,9 @@
 import type { CustomTypesConfig, PoolClient } from 'pg'
 
-/** Sends a statement of a move. Every value is a string or null, whatever type parsers the application has installed. */
+/**
+ * Runs a statement for a move of rows between shards. Every returned value is a string or null, whatever type parsers
+ * the application has installed.
+ */
 export type RunSql = (
   text: string,
   values?: unknown[],
@@ -25,9 +28,9 @@ const SETTINGS: Readonly<Record<string, string>> = {
   client_encoding: 'UTF8',
   standard_conforming_strings: 'on',
   quote_all_identifiers: 'off',
-  // A policy that would hide rows raises an error instead.
+  // Raise an error if a row-level security policy would hide rows, instead of silently skipping them.
   row_security: 'off',
-  // Guards against a transaction that the application left open.
+  // Do not wait forever for the locks of a transaction that the application left open.
   lock_timeout: '10s',
   // No timeouts apply, because one shard is idle while the other works. Instead, TCP keepalives release the locks if
   // the machine that runs the move has died.
@@ -39,7 +42,11 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'dure.moving': 'on',
 }
 
-/** The application's schemas stay on the path for the functions that its constraints call, but can't shadow built-ins. Every commit must be durable before the next step. */
+/**
+ * Sets two settings based on their current values. `search_path` keeps the application's schemas, for the functions
+ * that its constraints call, but after `pg_catalog`, so that they cannot shadow built-ins. `synchronous_commit` is
+ * turned on if it was off, because every commit must be durable before the move's next step.
+ */
 const DEPENDENT_SETTINGS = `select
   pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog', nullif(pg_catalog.current_setting('search_path'), ''), 'pg_temp'), true),
   pg_catalog.set_config('synchronous_commit', coalesce(nullif(pg_catalog.current_setting('synchronous_commit'), 'off'), 'on'), true)`
@@ -60,7 +67,10 @@ export async function applySettings(
   )
 }
 
-/** At `read committed` the transaction sees the commits of the writers that it has waited for. */
+/**
+ * Begins a transaction for moving rows. It uses `read committed`, so that it sees the commits of the writers whose
+ * locks it has waited for.
+ */
 export async function begin(runSql: RunSql): Promise<void> {
   await runSql(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
   await applySettings(runSql, SETTINGS)

@@ -10,7 +10,7 @@ import { checkMovable, readTables } from './sharded-tables.ts'
 
 const CLEAR_STAGED = 'delete from dure_shards.staged'
 
-/** Refuses schemas that the move could not copy exactly. It changes nothing. */
+/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
 export async function checkMove(
   leaving: PoolClient,
   arriving: PoolClient,
@@ -30,7 +30,10 @@ export async function checkMove(
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
 }
 
-/** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
+/**
+ * Moves hash slots and their rows from one shard to another. The source commits its deletes only after the target has
+ * inserted and verified the rows. DESIGN.md has the steps.
+ */
 export async function moveSlots(
   leaving: PoolClient,
   arriving: PoolClient,
@@ -60,7 +63,10 @@ export async function moveSlots(
   await to('commit')
 }
 
-/** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
+/**
+ * Recovers from an interrupted move between shards, so that its hash slots have an owner again. The rows go back to the
+ * source shard, or to the target if the source rejects them.
+ */
 export async function recoverMove(
   leaving: PoolClient,
   arriving: PoolClient,
@@ -77,7 +83,8 @@ export async function recoverMove(
   else if (version === moving.version) {
     const departure = await readDeparture(from)
     const digests = departure?.version === version ? departure.digests : undefined
-    // Version 0.2 recorded no digests, and wrote the rows in the formats of the source's session.
+    // A move without checksums was started by Dure 0.2, which wrote the rows in the date and number formats of the
+    // source's session. Parse them with those settings.
     if (digests === undefined)
       for (const runSql of [from, to]) await applySettings(runSql, ownFormats as Record<string, string>)
     const staged = (await to('select distinct into_table from dure_shards.staged')).map(
@@ -95,12 +102,13 @@ export async function recoverMove(
       await place(from, moving.from)
       await to(CLEAR_STAGED)
     } catch (returning) {
-      // If the rollback fails, the lock on the source is lost, so completing the move would be unsafe.
+      // The source rejected the rows, so roll back and insert them on the target. If that rollback fails, give up: the
+      // lock on the source is then lost, so completing the move would be unsafe.
       await from('rollback to returning_rows').catch(() => Promise.reject(returning))
       await place(to, moving.to).catch((forwarding) => refuseRecovery(moving, returning, forwarding))
     }
   }
-  // In this order, the staged rows are deleted only after a shard has committed them.
+  // Commit the source first, so that the target's staging rows are deleted only after a shard has committed the rows.
   await from('commit')
   await to('commit')
 }
@@ -116,7 +124,10 @@ async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): 
     )
 }
 
-/** Begins a transaction and returns the shard's version. A second attempt of a move waits here for the first. */
+/**
+ * Begins a transaction, locks the shard's state row and returns its shard map version. The lock makes a second attempt
+ * of a move wait for the first.
+ */
 async function lockState(runSql: RunSql): Promise<number> {
   await begin(runSql)
   return Number((await runSql('select version from dure_shards.state for update'))[0]!.version)

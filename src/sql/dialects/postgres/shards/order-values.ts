@@ -9,7 +9,7 @@ type Row = Readonly<Record<string, unknown>>
 
 /** Type OIDs of the numeric types. */
 const NUMBERS: ReadonlySet<number> = new Set([20, 21, 23, 26, 700, 701, 1700])
-/** Dates, timestamps, `uuid` and `bool`: their string forms sort like their values. */
+/** The type OIDs of dates, timestamps, `uuid` and `bool`, whose string forms sort like their values. */
 const ORDERED_AS_STRINGS: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2950])
 const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
 

@@ -5,9 +5,12 @@ import type { ExtraStatement } from '../pipeline.ts'
 import type { RunSql } from './move-session.ts'
 
 /**
- * Dure's tables on each shard. A writer locks its slot's row, as a foreign key locks the referenced row, and the row is
- * deleted when the slot leaves. `since` is the map version at which the slot arrived; shards created by an earlier
- * release lack that column. `staged` holds incoming rows until the shard owns their slots.
+ * The bookkeeping tables that Dure creates on each shard.
+ *
+ * - `slot` has a row for each hash slot that the shard owns. A writer locks that row, as a foreign key locks the
+ *   referenced row, and it is deleted when the slot moves away. `since` is the shard map version at which the slot
+ *   arrived; shards created by an earlier release lack that column.
+ * - `staged` holds incoming rows until the shard owns their slots.
  */
 const TABLES = `
 create schema if not exists dure_shards;
@@ -16,7 +19,10 @@ alter table dure_shards.slot add column if not exists since bigint not null defa
 create table if not exists dure_shards.state (only_one boolean primary key default true check (only_one), version bigint not null);
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
 
-/** The last departure from a shard is row 0 of its own staging table, which needs no privileges beyond those of earlier releases. */
+/**
+ * Records the version and checksums of the latest move of rows away from this shard. The record is row 0 of the shard's
+ * existing staging table, so that it needs no privileges beyond those of earlier releases.
+ */
 export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
   await runSql(
     "insert into dure_shards.staged values (0, '', $1) on conflict (place) do update set content = excluded.content",
@@ -29,7 +35,7 @@ export async function readDeparture(runSql: RunSql): Promise<Departure | undefin
   return row && JSON.parse(row.content!)
 }
 
-/** Undefined if Dure has never used the shard. */
+/** Reads which hash slots the shard owns, and its shard map version. Undefined if Dure has never used the shard. */
 export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
   const made = await runSql("select from pg_tables where schemaname = 'dure_shards' and tablename = 'state'")
   if (made.length === 0) return undefined
@@ -41,10 +47,13 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(row.version), slots, departure: await readDeparture(runSql) }
 }
 
-/** Returns a row if the shard has the current version of these tables. */
+/** A query that returns a row if the shard has the current version of Dure's bookkeeping tables. */
 export const SCHEMA_EXISTS_SQL = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
 
-/** Creates Dure's tables unless they exist. A new shard starts with the slots that the map assigns to it. */
+/**
+ * Builds the SQL that creates Dure's bookkeeping tables on a shard unless they exist. A new shard starts with the hash
+ * slots that the shard map assigns to it.
+ */
 export function createShardSql(map: ShardMap, shard: string): string {
   const slots = map.slots.flatMap((owner, slot) => (owner === shard ? [`(${slot})`] : []))
   const isNew = 'not exists (select from dure_shards.state)'
@@ -61,8 +70,8 @@ commit`
 }
 
 /**
- * Returns a row if the shard has owned the slot continuously since that map version. A slot that has just moved back
- * may have been absent during the read.
+ * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`.
+ * Current ownership is not enough: a slot that has just moved back may have been absent during the preceding read.
  */
 export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
   name: 'dure_has_slot',
@@ -70,11 +79,14 @@ export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
   values: [String(slot), String(version)],
 })
 
-/** Like `hasSlotSql`, and locks the slot against moves until the transaction ends. */
+/**
+ * Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It also locks the slot, so that its rows
+ * cannot move to another shard until the transaction ends.
+ */
 export const lockSlotSql = (slot: number, version: number): string =>
   `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share`
 
-/** Returns a row if the shard has not gained or lost slots since that map version. */
+/** Builds a query that returns a row if the shard has not gained or lost hash slots since shard map `version`. */
 export const isUnchangedSql = (version: number): ExtraStatement => ({
   name: 'dure_is_unchanged',
   text: 'select from dure_shards.state where version = $1',

@@ -142,8 +142,8 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   /**
-   * Distributes the slots evenly over the shards; call it after adding one. `tables` names the shard key column of each
-   * table.
+   * Moves rows so that the hash slots are evenly distributed over the shards; call it after adding a shard. `tables`
+   * names the shard key column of each table.
    *
    * ```ts
    * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
@@ -165,7 +165,7 @@ export class ShardedDatabase implements AsyncDisposable {
     await this.#router.rebalance(tables, without)
   }
 
-  /** The servers of each shard. */
+  /** Returns the status of each shard's database servers. */
   async status(): Promise<Readonly<Record<string, readonly DatabaseServer[]>>> {
     const all = [...this.#databases].map(
       async ([shard, database]) => [shard, await database.status()] as const,
@@ -214,7 +214,7 @@ export class ShardedDatabase implements AsyncDisposable {
     }
   }
 
-  /** Undefined when slots of the shard have moved since the map was read. */
+  /** Runs a cross-shard query on one shard. Returns undefined if rows have moved to or from it since `map` was read. */
   async #queryShard<Row extends object>(
     map: ShardMap,
     shard: string,
@@ -240,7 +240,8 @@ export class ShardedDatabase implements AsyncDisposable {
       const only = onlyStatement(asked)
       return { shard, rows: ('rows' in result ? result.rows : result) as ShardResult['rows'], ...only }
     } catch (error) {
-      // Checks a flag instead of the error, because libraries wrap what a pool throws.
+      // Detect a shard move by the flag rather than by the error's type, because libraries wrap the errors that a pool
+      // throws.
       if (hasMoved) return undefined
       throw error
     }
@@ -277,7 +278,10 @@ const names: Names<ShardedDatabaseOptions> = {
   pg: true,
 }
 
-/** The primary's position. Replicas behind it have not replayed the move. */
+/**
+ * Returns the primary's current WAL position. After a move between shards, replicas behind it have not replayed the
+ * move.
+ */
 async function positionOf(client: PoolClient): Promise<Position> {
   return readReport((await new ReportQuery().rows(client))[0]!).position
 }

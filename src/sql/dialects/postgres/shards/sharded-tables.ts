@@ -3,7 +3,7 @@ import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 import type { RunSql } from './move-session.ts'
 
 export interface ShardedTable {
-  /** The name as written in `tables`. */
+  /** The table's name as the application wrote it in the `tables` argument of `rebalance`. */
   readonly name: string
   readonly oid: string
   /** The quoted, schema-qualified name. */
@@ -18,10 +18,10 @@ export interface ShardedTable {
 
 export interface ForeignKey {
   readonly name: string
-  /** The names of the two tables, or of their partitioned roots. */
+  /** The names of the referencing and the referenced table. For a partition, the name of its root table. */
   readonly child: string
   readonly parent: string
-  /** Joins the aliases `child` and `parent`. */
+  /** The SQL join condition of the foreign key, written with the table aliases `child` and `parent`. */
   readonly condition: string
   /** Whether deleting the parent deletes or updates the child. */
   readonly cascades: boolean
@@ -46,7 +46,10 @@ select conname as name, ${rootOf('conrelid')}::text as child, ${rootOf('confreli
 ) as condition
 from pg_constraint where contype = 'f' and conparentid = 0 and ${rootOf('confrelid')}::oid = any($1::oid[])`
 
-/** Bits 4 and 8 of `tgtype` mean insert and delete, as do the `ev_type` values 3 and 4. */
+/**
+ * Queries the schema features that would make moving rows unsafe, such as row-level security or triggers, with advice
+ * for each. Bits 4 and 8 of `tgtype` mean insert and delete, as do the `ev_type` values 3 and 4.
+ */
 const OBSTACLES = `
 with moved as (select oid, oid::regclass::text as name, relkind from pg_class c where ${rootOf('c.oid')}::oid = any($1::oid[]))
 select format('row-level security on %s may hide rows from %I: call rebalance as a role with BYPASSRLS, or as the owner of a table that does not force it', name, current_user) as problem
@@ -84,7 +87,8 @@ export async function readTables(
     const all = JSON.parse(row.columns!) as readonly Column[]
     const by = all.find((column) => column.name === key)
     if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
-    // The application would route by the ID 1, but a move would hash the string 1.00.
+    // Refuse a shard key type with decimals: the application would route by the ID 1, but a move would hash the string
+    // 1.00.
     if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
       refuseSchema(shard, [
         `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
@@ -107,7 +111,7 @@ export async function readForeignKeys(
   return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
 }
 
-/** Refuses whatever would make a move hide, change, add or delete rows. */
+/** Throws if anything in the schema would cause a move between shards to hide, change, add or delete rows. */
 export async function checkMovable(
   runSql: RunSql,
   shard: string,
