@@ -6,8 +6,11 @@ export interface CommandSummary {
   readonly summary: string
 }
 
-/** The commands that each module of `commands.ts` defines, in the order of that file. */
+/** For each command module that `commands.ts` lists, in the same order, the commands that it defines. */
 export type CommandIndex = readonly (readonly CommandSummary[])[]
 
-/** Set only in the package, whose build generates it. From source, every command is loaded. */
+/**
+ * The precomputed list of commands, which lets the CLI load only the command that it runs. The build of the published
+ * package generates it. When run from source it is undefined, and every command is loaded.
+ */
 export const commandIndex: CommandIndex | undefined = undefined

@@ -85,8 +85,9 @@ const modules = Object.entries(groups).flatMap(([heading, loaders]) =>
 )
 
 /**
- * Adds every command to the program, and returns their index. Given an index, it loads only the modules of the commands that
- * `args` names. The others get a placeholder, which is enough for the top-level help and for suggestions after a typo.
+ * Adds every command to the program, and returns a summary of them (`CommandIndex`). If such an index is passed in, it
+ * loads only the modules of the commands that `args` names. The others get a placeholder, which is enough for the
+ * top-level help and for suggestions after a typo.
  */
 export async function addCommands(
   program: Command,

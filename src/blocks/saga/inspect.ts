@@ -40,9 +40,11 @@ export interface SagaSummary {
   readonly saga: string
   readonly id: string
   readonly version: number
-  /** The key for round-robin and the `perKey` limits. */
+  /**
+   * The saga's fairness key, such as a tenant: workers serve keys round-robin, and apply the `perKey` limits to each.
+   */
   readonly key?: string
-  /** How often the saga has continued as new, if it has. */
+  /** How many times the saga has restarted with `steps.continueAsNew`. Absent if it never has. */
   readonly generation?: number
   /**
    * `waiting`: the saga is suspended, while running or compensating. `undoing` and `undone`: being compensated, and
@@ -81,7 +83,9 @@ export interface StepState {
   readonly errorDetails?: ErrorDetails
   /** When the step is retried, or its wait ends. */
   readonly dueAtMs?: number
-  /** Set for a `steps.jobs` step. `ended` is set while the step waits for the jobs. */
+  /**
+   * The jobs that a `steps.jobs` step added. `ended` counts the finished ones, and is set only while the step waits.
+   */
   readonly jobs?: { readonly queue: string; readonly count: number; readonly ended?: number }
 }
 
@@ -150,7 +154,10 @@ export async function* listSagas(
 const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
   (state === undefined || saga.state === state) && (key === undefined || saga.key === key)
 
-/** Reads one page with bounded work. If a filter rejects many sagas, the page is short or empty, but has `next`. */
+/**
+ * Reads one page of the list of sagas, scanning a bounded number of rows. If the filter rejects many sagas, the page is
+ * short or empty, and its `next` cursor says where to continue.
+ */
 export async function readSagaPage(
   context: BlockContext,
   saga: string,
@@ -201,10 +208,10 @@ export const sagaNames = (
 
 /** Counts of the sagas with one name that have not ended. */
 export interface OpenSagas {
-  /** Ready to continue, and not yet claimed by a worker. */
+  /** The number of sagas that are ready to continue, and not yet claimed by a worker. */
   due: number
   running: number
-  /** Waiting for a time or a message. */
+  /** The number of sagas that are suspended until a time or a message. */
   waiting: number
   stuck: number
   /** How long the oldest due saga has waited for a worker. */
@@ -218,7 +225,10 @@ interface SampleLimits {
   readonly perQueue: { readonly limit: number; readonly bytesMax: number }
 }
 
-/** Counts open sagas by name. Each saga has one internal queue per version, and one for stuck runs. */
+/**
+ * Counts the sagas that have not ended, by name, from their internal queues. Each saga name has one queue per version,
+ * and one for stuck sagas.
+ */
 export async function countOpenSagas(
   context: BlockContext,
   { only, queuesMax, perQueue }: SampleLimits,
@@ -296,7 +306,8 @@ export async function readSagaValues(
     options,
   )
   const end = stored!.value && readEnd({ value: stored!.value }, `${saga}/${id}`)
-  // A malformed input makes the saga stuck with that error, and must not hide its state.
+  // Decode the input without throwing. A saga with a malformed input is stuck with that error, and an operator must
+  // still be able to inspect it.
   const started =
     start!.value && (await readDeadLetterData<{ input?: unknown } | null>(start!.value, parseJson))
   return { input: started?.input, result: end === undefined || 'failed' in end ? undefined : end.result }

@@ -77,7 +77,7 @@ export class SagaRun<Result = unknown> {
   }
 
   /**
-   * Sends a message to `steps.receive(name)`. The message is buffered until the saga gets there. With an
+   * Sends a message to `steps.receive(name)`. The message is buffered until the saga calls `receive`. With an
    * `idempotencyKey`, it is received once, however often it is sent.
    *
    * Errors: `invalid` when the saga does not exist or has ended.

@@ -34,7 +34,10 @@ import { SagaRunner } from './worker/saga-runner.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
-/** The job worker's attempt limit is set out of reach, because the runner decides whether a saga is retried. */
+/**
+ * The attempt limit of the job worker that runs sagas. It is deliberately too high to reach, because `SagaRunner`
+ * decides whether a saga is retried.
+ */
 const NO_LIMIT = 10_000
 
 export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
@@ -63,7 +66,10 @@ const sagaOptionNames: Names<SagaOptions> = {
 export interface StartOptions extends CallOptions {
   /** The idempotency key of the saga: starting it again with the same id does not create a second one. */
   readonly id: string
-  /** The key for round-robin and for the `perKey` limits. It replaces the result of the saga's `key` function. */
+  /**
+   * The saga's fairness key, such as a tenant: workers serve keys round-robin, and apply the `perKey` limits to each.
+   * It overrides the result of the saga's `key` function.
+   */
   readonly key?: string
 }
 
@@ -269,7 +275,8 @@ export class Saga<Input = unknown, Result = unknown> {
       store: this.#context.store,
       stage: (attempt, input, options) =>
         attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
-      // `dure.close` does not wait for it: the application has not asked for this worker.
+      // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
+      // at the application's request.
       workInBackground: () => ({ [Symbol.asyncDispose]: this.#startWorker({}).stop }),
     }
   }
@@ -282,7 +289,8 @@ export class Saga<Input = unknown, Result = unknown> {
       read: (ticket: Uint8Array) => ticket,
       run: (job: Job<unknown>) => runner.run(job),
     }
-    // The worker is created first, because it validates `concurrency`. It claims nothing before the runner exists.
+    // The job worker is created before the `SagaRunner`, because it validates `concurrency`. It claims no saga before
+    // the runner exists.
     const options: WorkOptions = { concurrency, attempts: NO_LIMIT, ...(onTrouble && { onTrouble }) }
     const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
     const runner: SagaRunner = new SagaRunner(this.#context, {

@@ -34,8 +34,8 @@ export interface SagaHandle<Input = unknown>
   extends SagaType,
     Participant<Input, Pick<NewSaga, 'id' | 'key'>> {
   /**
-   * Starts a worker that the application did not ask for. It does not check access first: it reports a missing role,
-   * and keeps retrying.
+   * Starts a worker for this saga on behalf of another Dure feature, without the application calling `saga.work`.
+   * Unlike `work`, it does not check permissions first: it reports a missing role, and keeps retrying.
    */
   workInBackground(): AsyncDisposable
 }
@@ -55,7 +55,7 @@ export interface SagaStart {
   readonly input: Uint8Array
   /** A comparison that succeeds only if no saga has this id. */
   readonly unused: Comparison
-  /** The first operation writes the saga's queue row. */
+  /** The writes that create the saga. The first one writes its row in the job queue. */
   readonly operations: readonly Operation[]
 }
 
@@ -96,13 +96,17 @@ export async function encodeInput(
   return utf8(json)
 }
 
-/** Converts a start into a job that a worker can add and claim in one commit. `data` is empty. */
+/**
+ * Converts the writes that start a saga into a job that a worker can add and claim in one commit. `data` is an empty
+ * payload, because the saga's input is stored in its journal.
+ */
 export function asJob(saga: string, { id, run, unused, operations }: SagaStart, data: Uint8Array): NewJob {
   return { id, unused, operations, stored: { ...jobOfSaga(saga, id, run, run.startedAt).job, data } }
 }
 
 /**
- * Starts a saga unless its id exists. Returns whether it was a duplicate, or undefined if the claim `holding` was lost.
+ * Starts a saga unless its id exists. Returns true if the id existed, false if the saga was started, and undefined if
+ * the caller has lost the claim that it passed as `holding`.
  */
 export async function startSaga(
   { store }: BlockContext,

@@ -83,7 +83,7 @@ export type Winner<Branches extends Readonly<Record<string, () => unknown>>> = {
   }
 }[keyof Branches]
 
-// `call` is declared beside the `Saga` class, which it refers to.
+// One more method, `call`, is added to this interface in `saga.ts`, because it refers to the `Saga` class.
 /**
  * The first argument of a saga function. Everything that takes time, has a side effect or is not deterministic belongs
  * in one of these methods, because the rest of the function is replayed each time the saga resumes. Step names must be
@@ -160,7 +160,8 @@ export interface Steps {
   ): Promise<PromiseSettledResult<Result>[]>
   /**
    * Restarts the saga under the same id, with a new input and an empty journal, so that it can loop forever. Messages
-   * that were not received move along. The steps so far can no longer be compensated. The promise never resolves.
+   * that were not received yet stay in the inbox. The steps so far can no longer be compensated. The promise never
+   * resolves.
    *
    * ```ts
    * return steps.continueAsNew({ after: last })

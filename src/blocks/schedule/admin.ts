@@ -3,7 +3,10 @@ import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-valu
 import { checkLockName } from '../lock/lock-name.ts'
 import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
 
-/** Processes that run the schedule see the tombstone within seconds. It is kept longer for partitioned processes. */
+/**
+ * How long the tombstone of a removed schedule is kept. Processes that run the schedule normally see it within seconds,
+ * but one behind a network partition may see it much later.
+ */
 const TOMBSTONE_MS = 7 * 24 * 60 * 60_000
 
 export const checkScheduleName = (name: string): void => checkLockName('schedule', name)

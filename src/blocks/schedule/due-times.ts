@@ -80,7 +80,7 @@ export function whenOf(text: string): When {
   return { cron: text.slice(0, split), timeZone: text.slice(split + 1) }
 }
 
-/** The inverse of `DueTimes.text`. */
+/** Rebuilds a schedule's `DueTimes` from its stored `DueTimes.text`. */
 export function parseDueTimes(text: string): DueTimes {
   const when = whenOf(text)
   return 'everyMs' in when ? intervalTimes(when.everyMs) : cronTimes(when.cron, when.timeZone!)
@@ -99,7 +99,7 @@ function cronTimes(cron: string, timeZone: string): DueTimes {
 function parse(cron: string, timezone: string): Cron {
   try {
     const times = new Cron(cron, { timezone })
-    // Croner validates the time zone only when it computes a time.
+    // Compute one time to validate the time zone: the cron library (Croner) does not check it earlier.
     times.nextRun(new Date(0))
     return times
   } catch (cause) {

@@ -6,7 +6,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 
-/** An entry in the shape that keyspaces and projections list. */
+/** One key and its value, in the shape in which keyspaces and projections list their entries. */
 export interface ComparedEntry<Value> {
   readonly key: string
   readonly value: Value
@@ -62,8 +62,8 @@ export function checkReconciliation<Value>(reconciliation: Reconciliation<Value>
 }
 
 /**
- * Compares all entries, and repairs the differences that are identical in two passes. If a repair fails, it attempts
- * the remaining ones and then throws.
+ * Compares all entries of the source and the target twice, and repairs the differences that are identical in both
+ * passes. If a repair fails, it attempts the remaining ones and then throws.
  */
 export async function reconcile<Value>(
   { runtime }: BlockContext,

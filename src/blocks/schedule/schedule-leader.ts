@@ -27,15 +27,18 @@ import {
 } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
-/** The longest single wait, because the wall clock may be adjusted and the machine may be suspended. */
+/**
+ * The longest wait before the wall clock is read again, because it may be adjusted and the machine may be suspended.
+ */
 const WAIT_MS_MAX = 30_000
 /**
- * Longer waits watch for a removal, so that this process yields the leadership to a schedule that replaces this one.
+ * The longest wait for the next run that is a plain sleep. During a longer wait, the leader watches for the schedule's
+ * removal, so that it can give up the leadership to a new schedule of the same name.
  */
 const UNWATCHED_MS = 1_000
 const RETRY_DELAY_MS = 1_000
 const RESULT_CHARACTERS_MAX = 2_000
-/** The `dueAt` of a schedule whose last time has passed. */
+/** The value of `dueAt` for a schedule that has no further due time. */
 const NEVER = Number.MAX_SAFE_INTEGER
 
 interface LeaderOptions {
@@ -62,12 +65,18 @@ export class ScheduleLeader {
   readonly #context: BlockContext
   readonly #name: string
   readonly #options: LeaderOptions
-  /** The version of the tombstone when this process declared the schedule. Only a newer one stops it. */
+  /**
+   * The version of the schedule's removal marker (tombstone) when this process declared the schedule. Only a later
+   * removal stops the schedule in this process.
+   */
   #knownRemoval: Promise<Version | undefined>
-  /** Due times up to this moment follow the stored expression. Later ones follow the expression of this process. */
+  /**
+   * When this process became the leader. If it has changed the schedule's expression, runs that were missed before this
+   * time are still computed from the stored expression, and later ones from the new expression.
+   */
   #leadingSinceMs = 0
   #isDraining = false
-  /** The latest run, from its first write to its last. */
+  /** The promise of the latest run, from the write that records its start to the write that records its outcome. */
   #inFlight: Promise<void> | undefined
   /** Set while a handler runs. */
   #handler: HandlerRun | undefined
@@ -95,7 +104,10 @@ export class ScheduleLeader {
     await retryUntilStopped(runtime, repeat, { signal, onFailure: (error) => task.failed(error) })
   }
 
-  /** Whether the caller is the handler of the run in flight, which would wait for itself. */
+  /**
+   * Whether the calling code is inside the handler of the run in flight. If so, it must not wait for that run, which
+   * would deadlock.
+   */
   get isCalledByHandler(): boolean {
     return this.#handler !== undefined && callingRun.getStore() === this.#handler
   }
@@ -103,7 +115,7 @@ export class ScheduleLeader {
   /** Starts no further run. Resolves when the one in flight is recorded, or was abandoned. */
   async drain(): Promise<void> {
     this.#isDraining = true
-    // `lead` reports its errors.
+    // Errors of the run are ignored here, because `lead` reports them.
     await Promise.allSettled([this.#inFlight])
   }
 
@@ -121,7 +133,8 @@ export class ScheduleLeader {
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
     const next = this.#next(record)
     const waitMs = next.dueAt - runtime.clock.wallMs()
-    // A removal deletes the schedule's row, so the write also compares the tombstone to avoid recreating that row.
+    // The write is also conditional on the tombstone. Removing a schedule deletes its row, and without that condition
+    // this write could create the row again.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
     else if (!this.#isDraining) await (this.#inFlight = this.#run(next, row, lead))
@@ -215,7 +228,8 @@ export class ScheduleLeader {
     if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
       return
     if (Object.keys(outcome).length === 0) return
-    // A transaction of the handler may have recorded the run already, without its result.
+    // Store the run's result or error separately if a transaction in the handler has already recorded the run as
+    // finished, because that record was written before the handler returned.
     const recorded = await this.#options.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }
@@ -233,7 +247,10 @@ export class ScheduleLeader {
     return { error: errorText(error), errorDetails: errorDetails(error, this.#context.runtime) }
   }
 
-  /** The state after a run. The next due time follows the run's due time with `catchUp: 'all'`, and otherwise now. */
+  /**
+   * Returns the schedule's state after a run. With `catchUp: 'all'`, the next due time is the first one after the run's
+   * due time; otherwise it is the first one after now.
+   */
   #after({ dueAt, when, count }: ScheduleState): ScheduleState {
     const { times, catchUp } = this.#options
     let fromMs = catchUp === 'all' ? dueAt : Math.max(dueAt, this.#context.runtime.clock.wallMs())
@@ -258,12 +275,14 @@ export class ScheduleLeader {
   ): Promise<Comparison | undefined> {
     const { store, runtime } = this.#context
     const comparisons = [...rows, ...comparisonsOf(lead, store)]
-    // The first attempt is made even while the schedule closes: a run that has returned must not be restarted.
+    // The commit is attempted once even if the schedule is closing. Otherwise a run whose handler has returned would
+    // not be recorded, and the next leader would run it again.
     const result = await this.#options.task.retry(lead.signal, () =>
       store.commit({ comparisons, operations }),
     )
     if (result.committed) return { key: rows[0]!.key, version: result.version }
-    // All of `rows` matched, so the leadership was lost although its signal has not aborted yet. Pause before retrying.
+    // All of `rows` were unchanged, so it was the leadership comparison that failed: this process is no longer the
+    // leader, although `lead.signal` has not aborted yet. Pause before retrying.
     if (rows.every(({ version }, at) => result.found[at] === version))
       await pause(runtime, RETRY_DELAY_MS, lead.signal)
     return undefined

@@ -48,7 +48,7 @@ export async function readSchedule(
   return (await readScheduleRow(store, name, options)).record
 }
 
-/** Also returns `row`, the comparison for a commit that updates the state. */
+/** Reads the stored state of a schedule. `row` is the comparison that makes a later update conditional on it. */
 export async function readScheduleRow(
   store: KeyValueStore,
   name: string,
@@ -59,7 +59,10 @@ export async function readScheduleRow(
   return { record: value && decode<ScheduleState>(name, value), row: { key, version } }
 }
 
-/** Reads the record of run number `count`, or of the later run that has overwritten it. */
+/**
+ * Reads the record of run number `count`. The history is a ring buffer, so a later run may have overwritten it; that
+ * run's record is then returned.
+ */
 export async function readRun(
   store: KeyValueStore,
   name: string,
@@ -87,7 +90,7 @@ export const scheduleRow = (name: string, record: ScheduleState): Operation => (
   value: utf8(JSON.stringify(record)),
 })
 
-/** The history is a ring buffer, so this overwrites the oldest record. */
+/** Returns the write that records a finished run. The history is a ring buffer, so it overwrites the oldest record. */
 export const runRow = (name: string, count: number, record: RunRecord): Operation => ({
   kind: 'put',
   key: rowKey(name, 'run', String(count % RUNS_KEPT)),
@@ -107,7 +110,7 @@ export async function readRuns(
   return runs.sort((left, right) => right.begunAt - left.begunAt)
 }
 
-/** The version of the tombstone changes with each removal of the schedule. */
+/** Reads the version of the schedule's removal marker (tombstone), which changes with each removal. */
 export async function readTombstone(store: KeyValueStore, name: string): Promise<Comparison> {
   const key = rowKey(name, 'removed')
   return { key, version: (await store.get(key)).version }

@@ -116,7 +116,8 @@ export function schedule(
   const graceful = closable(context, where, {
     stop: () => leader.drain().then(() => resign()),
     release(reason) {
-      // Resigning comes first, so that the run counts as interrupted and not as failed.
+      // Give up the leadership before interrupting the handler, so that the run is left to the next leader instead of
+      // being recorded as failed.
       void resign()
       leader.interrupt(reason)
     },
@@ -138,7 +139,7 @@ export function schedule(
     async remove(call?: CallOptions): Promise<void> {
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)
-      // Not awaited: the handler itself may have called this.
+      // Stop the schedule in this process without waiting: the caller may be its own handler, which would deadlock.
       onRemoved()
     },
   })

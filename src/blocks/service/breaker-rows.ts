@@ -5,14 +5,17 @@ import type { BlockContext } from '../core/block-context.ts'
 import type { BreakerState } from './policy/breaker.ts'
 
 export const BREAKERS = '+breaker\0'
-/** Rows expire, so that a breaker does not stay listed as open after its process has died. */
+/**
+ * How long the stored state of a circuit breaker is kept. It expires so that a breaker does not stay listed as open
+ * after its process has died.
+ */
 const TTL_MS = 60 * 60_000
 
 /** The stored state of one circuit breaker in one calling process. */
 export interface BreakerChange {
-  /** The name of the service or the guard. */
+  /** The name of the called service, or of the function that is wrapped with `guard`. */
   readonly service: string
-  /** Guards have neither a URL nor a route. */
+  /** The URL of the service instance. The breaker of a `guard` function has neither a URL nor a route. */
   readonly url?: string
   readonly route?: string
   readonly state: BreakerState

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../runtime/clock.ts'
 
-/** The deadline and the idempotency key of the guarded call or the request that is being handled. */
+/** The deadline and the idempotency key of the running `guard` function or of the incoming HTTP request. */
 export interface CurrentCall {
   /** Aborts when the deadline has passed, and the caller no longer waits for the result. */
   readonly signal: AbortSignal
@@ -37,7 +37,7 @@ export class CallContext implements CurrentCall {
   readonly idempotencyKey: string | undefined
   readonly isRetried: boolean
   readonly #clock: Clock
-  /** Created on the first access to `signal`, because most functions never use it. */
+  /** The controller behind `signal`. It is created on first access, because most functions never use the signal. */
   #controller: AbortController | undefined
   #aborted: { readonly reason: unknown } | undefined
   #derivedKeyCount = 0

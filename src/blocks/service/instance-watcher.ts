@@ -47,9 +47,9 @@ export class InstanceWatcher {
     })
   }
 
-  /** Has no effect once the instances have been loaded. */
+  /** Rejects `loaded`. It has no effect if the instances have already been loaded. */
   #reject(error: unknown): void {
-    // Avoids an unhandled rejection if no call is waiting. The task reports the error.
+    // Avoid an unhandled rejection if no call is waiting for the instances. The background task reports the error.
     this.#loaded.promise.catch(() => undefined)
     this.#loaded.reject(error)
   }
@@ -70,7 +70,8 @@ export class InstanceWatcher {
     for await (const { key, value } of store.range(range)) put(key, value)
     this.#all = found
     this.#loaded.resolve()
-    // The promise may have been rejected earlier, for example before a missing role was granted.
+    // Replace `loaded` with a resolved promise, because the old one may have been rejected earlier, for example before
+    // a missing role was granted.
     this.#loaded = withResolvers<void>()
     this.#loaded.resolve()
     task.succeeded()

@@ -62,7 +62,10 @@ export class Registration implements AsyncDisposable {
     })
   }
 
-  /** Returns a signal that aborts when the row is lost with its lease, or undefined if the write must be retried. */
+  /**
+   * Writes the instance's row to the service registry. Returns a signal that aborts when the row's lease is lost, or
+   * undefined if the write must be retried.
+   */
   async #write(): Promise<AbortSignal | undefined> {
     const session = await unlessAborted(this.#session.open(), this.#closing.signal)
     const { lease, fencingRow } = session
@@ -74,7 +77,8 @@ export class Registration implements AsyncDisposable {
       if (result.committed) return lease.signal
       await this.#session.recoverFromMismatch(session, result.found[0])
     } catch (error) {
-      // Fences the session, so that this write cannot commit after the instance has been deregistered.
+      // The write may still commit. Fence off the session's in-flight writes, so that this one cannot commit after the
+      // instance has been deregistered.
       if (error instanceof DureError && error.outcome === 'unknown') await this.#session.fence(session)
       throw error
     }

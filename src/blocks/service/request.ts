@@ -105,7 +105,7 @@ function targetOf(
   }
   const path = url.pathname + url.search
   if (url.username === '' && url.password === '') return { path }
-  // `URL` percent-encodes credentials, and `btoa` takes one character for each byte.
+  // Decode the credentials to one character per byte: `URL` percent-encodes them, and `btoa` expects raw bytes.
   const bytes = `${url.username}:${url.password}`.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   )

@@ -85,7 +85,8 @@ export class ServiceClient {
     const found = unlessAborted(this.#instances.loaded, signal)
     await withDeadline(runtime, context, `the instances of ${this.#service} were not loaded`, found, 'failed')
     if (this.#bulkhead.enter()) return
-    // An aborted call leaves the queue synchronously, so that it cannot be granted a slot.
+    // When the caller aborts, remove the call from the bulkhead's queue synchronously, so that it cannot still be
+    // admitted.
     const onAbort = (): void => context.abort(signal!.reason)
     signal?.addEventListener('abort', onAbort)
     try {
@@ -157,7 +158,8 @@ export class ServiceClient {
     },
   ): Promise<AttemptResult> {
     const isRetrySafe = isSafeToResend(request)
-    // An instance that hangs uses only half of the remaining time, which leaves the rest for a retry on another one.
+    // If the request can be retried, this attempt gets only half of the remaining time. Should the instance hang, the
+    // other half is left for a retry on another instance.
     const timeoutMs = isRetrySafe && attemptsLeft > 0 ? context.leftMs / 2 : context.leftMs
     const sentHeaders = new Headers(request.init.headers)
     sentHeaders.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))

@@ -30,7 +30,10 @@ export function readInstance(key: Uint8Array, value: Uint8Array): Instance {
   return { id: instanceIdOf(key), url: withoutCredentials(url), by, since }
 }
 
-/** `register` rejects URLs with credentials, but earlier releases stored them. */
+/**
+ * Removes the user name and password from an instance's URL. `register` rejects such URLs, but earlier Dure versions
+ * stored them.
+ */
 export function withoutCredentials(address: string): string {
   const url = new URL(address)
   return url.username === '' && url.password === '' ? address : url.origin + url.pathname

@@ -3,8 +3,8 @@ import type { BlockRuntime } from '../core/block-context.ts'
 import type { CallContext } from './call-context.ts'
 
 /**
- * Settles like `work`, unless the deadline of the call passes first. Then it aborts the call, and rejects with a
- * `timeout` error whose message starts with `what`.
+ * Returns the result of `work`, unless the deadline of the call passes first. Then it aborts the call, and rejects with
+ * a `timeout` error whose message starts with `what`.
  */
 export function withDeadline<Value>(
   runtime: BlockRuntime,

@@ -23,7 +23,7 @@ import {
   timerOf,
 } from './stored-schedule-rows.ts'
 
-/** How long a schedule that cannot be fired is set aside, so that it does not hold up the others. */
+/** The delay before retrying a schedule whose job could not be added, so that it does not hold up other schedules. */
 const BROKEN_RETRY_MS = 10 * 60_000
 
 export interface Firing {
@@ -58,8 +58,9 @@ export function jobOf(
 }
 
 /**
- * Serves a page of timers that are due: adds the jobs, advances the schedules, and replaces the timers. Returns false if
- * another process has changed one of the schedules first; the timers that remain are then found by the next scan.
+ * Fires the schedules for a page of due timer rows: adds their jobs, advances each schedule to its next occurrence, and
+ * replaces its timer row. Returns false if another process changed one of the schedules first; the worker then finds
+ * the remaining timers when it next reads the due ones.
  */
 export async function fireSchedules(firing: Firing, timers: readonly Comparison[]): Promise<boolean> {
   const { context, queue } = firing
@@ -83,7 +84,7 @@ export async function fireSchedules(firing: Firing, timers: readonly Comparison[
       ],
     }
   })
-  // A malformed timer belongs to no schedule.
+  // Delete timer rows whose key is malformed, because they belong to no schedule.
   for (const timer of timersById.get(undefined) ?? [])
     writes.push({ comparisons: [], operations: [deleteOf(timer)] })
   const results = await Promise.all(commitsOf(writes).map((commit) => store.commit(commit)))
@@ -102,7 +103,7 @@ async function plan(firing: Firing, rows: ScheduleRows): Promise<Plan> {
   try {
     return advance(firing, rows, definition, overlaps)
   } catch (thrown) {
-    // For example, this version of Node.js does not know the time zone.
+    // The next occurrence cannot be computed, for example because this version of Node.js does not know the time zone.
     return { rows, error: thrown }
   }
 }
@@ -132,7 +133,10 @@ function advance(
   return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id }), job }
 }
 
-/** A schedule that was deleted and put again may repeat an occurrence if clocks differ. Its job is not added twice. */
+/**
+ * Returns the planned jobs that already exist, so that they are not added twice. That can happen if clocks differ and a
+ * schedule that was deleted and created again repeats an occurrence.
+ */
 async function existingJobs({ store }: BlockContext, plans: readonly Plan[]): Promise<ReadonlySet<NewJob>> {
   const jobs = plans.flatMap(({ job }) => job ?? [])
   const keys = jobs.map(({ unused }) => unused!.key)

@@ -30,7 +30,10 @@ export class Occurrences {
     return known.nextMs
   }
 
-  /** The state as it follows from both rows. A `put` may have changed the expression without writing the state. */
+  /**
+   * Returns a schedule's effective state from its definition row and its state row. If `put` has changed the expression
+   * without updating the state row, the next occurrence is computed for the new expression.
+   */
   stateOf({ settings: { when }, firstAt }: Definition, stored: State | undefined): State {
     if (stored?.when === when) return stored
     const passedAt = stored?.passedAt ?? 0

@@ -25,11 +25,14 @@ export interface PutScheduleOptions extends ScheduleWriteOptions {
   readonly catchUp?: CatchUp | undefined
   /** With `skip`, an occurrence adds no job while the schedule's previous job has not ended. The default is `allow`. */
   readonly overlap?: 'allow' | 'skip' | undefined
-  /** Delays every job by a fixed amount below this, which is derived from the id. It spreads the load of equal schedules. */
+  /**
+   * Spreads the load of schedules that have the same times: each job is delayed by a fixed amount between 0 and this
+   * value, derived from the schedule's id.
+   */
   readonly spreadMs?: number | undefined
   /** The priority of the jobs, from -9 to 9 (default 0). */
   readonly priority?: number | undefined
-  /** The key of the jobs. It replaces the result of the queue's `key` function. */
+  /** The fairness key of the jobs, as in `queue.add`. It overrides the result of the queue's `key` function. */
   readonly key?: string | undefined
   /** A job expires unless it starts within this time after it was added. */
   readonly expiresInMs?: number | undefined
@@ -59,7 +62,10 @@ const notInWhen: Misplaced = {
   tz: { meant: 'timeZone' },
 }
 
-/** Validates the arguments of `put`, except those that `queue.add` has too. The settings lack the key of the jobs. */
+/**
+ * Validates the arguments of `schedules.put`, except the options that it shares with `queue.add`. The returned settings
+ * do not include the jobs' `key` yet.
+ */
 export function parsePutOptions(
   context: BlockContext,
   when: When,

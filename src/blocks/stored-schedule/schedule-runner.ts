@@ -15,7 +15,10 @@ import { SCHEDULES_PER_PAGE, timerOf } from './stored-schedule-rows.ts'
 
 /** The longest wait between checks of the wall clock, which may be adjusted. Such a check does not read the store. */
 const CLOCK_CHECK_MS = 30_000
-/** All workers wake at a due time. Those that lose the race stay out of the way of the one that fires. */
+/**
+ * The backoff after a commit conflict. All workers wake at a due time and try to fire the same schedules; those that
+ * lose back off, so that the winner can continue without further conflicts.
+ */
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 2_000, jitter: 'equal' }
 
 interface RunnerOptions {
@@ -56,7 +59,7 @@ class ScheduleRunner {
     return this.#task.loop(this.#signal, () => this.#step())
   }
 
-  /** One pass over the timers that are due, or else a wait for the first one. */
+  /** Fires all schedules whose timers are due. If none is due, it waits until the first one is. */
   async #step(): Promise<void> {
     const { store, runtime } = this.#context
     const signal = this.#signal
@@ -76,12 +79,16 @@ class ScheduleRunner {
       this.#conflicts = 0
       this.#task.succeeded()
       if (page.due.length < SCHEDULES_PER_PAGE) return
-      // Continuing after the last timer avoids a scan past the tombstones of all earlier ones.
+      // Read the next page from after the last timer. Starting from the beginning would make the store skip over the
+      // tombstones of all the timers that were just deleted.
       page = await this.#scan(concatBytes([page.due.at(-1)!.key, Uint8Array.of(0)]))
     }
   }
 
-  /** Reads a page of timers that are due. `nextMs` is the time of the first other one, if the page reaches it. */
+  /**
+   * Reads a page of timers that are due. `nextMs` is the time of the first timer that is not due yet, or infinity if
+   * the page contains none.
+   */
   async #scan(from: Uint8Array): Promise<{ readonly due: readonly Comparison[]; readonly nextMs: number }> {
     const { store, runtime } = this.#context
     const options = { limit: SCHEDULES_PER_PAGE, pageSize: SCHEDULES_PER_PAGE, signal: this.#signal }

@@ -13,14 +13,17 @@ import {
   timerFor,
 } from './stored-schedule-rows.ts'
 
-/** A `put`, or without a definition a `delete`. */
+/** A change to one stored schedule: a `put` if `definition` is set, and otherwise a `delete`. */
 export interface ScheduleWrite {
   readonly queue: string
   readonly id: string
   readonly definition: Definition | undefined
 }
 
-/** The commits of a write that has read nothing. An existing state is kept, and with it a pause or an overdue occurrence. */
+/**
+ * Builds the commits that put or delete a schedule without reading it first. A put keeps an existing state row, so a
+ * paused schedule stays paused and an overdue occurrence still fires.
+ */
 function blindCommits({ queue, id, definition }: ScheduleWrite): StagedCommit[] {
   if (definition === undefined) return [{ operations: deleteRows(queue, id) }]
   const { settings, firstAt } = definition
@@ -43,7 +46,7 @@ export class ScheduleWrites implements WriteSet {
     this.#read = read
   }
 
-  /** If `write` rejects, the transaction fails. */
+  /** Adds a put or a delete to the transaction. If `write` rejects, the transaction fails. */
   add(write: Promise<ScheduleWrite>): void {
     this.#writes.push(write)
   }

@@ -13,16 +13,16 @@ import { parseRow } from '../core/rows/parse-row.ts'
 import { NEVER, rowKey } from '../queue/job-rows.ts'
 import type { CatchUp } from '../schedule/due-times.ts'
 
-/** The id and a timestamp together are the idempotency key of a job. */
+/** The maximum length of a schedule id. The id plus a timestamp must fit into the idempotency key of a job. */
 const ID_CHARACTERS_MAX = 100
-/** Each schedule has two rows, and a page is one read. */
+/** How many schedules are read at once. Each has two rows, and all rows of a page must fit into one request. */
 export const SCHEDULES_PER_PAGE = limits.commitOperationsMax / 2
 const TIME_DIGITS = 12
 const TIMER = /^[^\0]*\0[^\0]*\0[^\0]*\0([\da-f]{12})\0([^\0]+)$/
 
 /** The schedule settings that `put` stores. They are JSON, so the field names are fixed. */
 export interface Settings {
-  /** The `text` of its `DueTimes`. */
+  /** The cron expression or the interval, in the text form of `DueTimes.text`. */
   readonly when: string
   readonly catchUp: CatchUp
   readonly overlap: 'allow' | 'skip'
@@ -34,14 +34,17 @@ export interface Settings {
 
 export interface Definition {
   readonly settings: Settings
-  /** The first occurrence after the `put`. It applies until the state has the same `when`. */
+  /**
+   * The time of the first occurrence after the `put`. It is used as the next due time until the schedule's state row
+   * has been updated to the new expression.
+   */
   readonly firstAt: number
   readonly data: Uint8Array
 }
 
 /** The progress of a schedule. The times are those of occurrences, without the offset of `spreadMs`. */
 export interface State {
-  /** The expression that `dueAt` follows. */
+  /** The cron expression or interval from which `dueAt` was computed. */
   readonly when: string
   /** The next occurrence, or `NEVER`. */
   readonly dueAt: number
@@ -59,7 +62,7 @@ export interface ScheduleRows {
   readonly id: string
   readonly definition: Definition | undefined
   readonly state: State | undefined
-  /** Set if a row is malformed. That row is then undefined above. */
+  /** The decoding error, if the definition row or the state row is malformed. That row's field is then undefined. */
   readonly error: unknown
   /** Comparisons that hold as long as neither row changes. */
   readonly comparisons: readonly Comparison[]

@@ -44,7 +44,7 @@ import {
   timerKey,
 } from './stored-schedule-rows.ts'
 
-/** A worker reads the data of a page of schedules at once. */
+/** The maximum size of a schedule's job data. It is small because a worker reads a whole page of schedules at once. */
 const DATA_BYTES_MAX = 64 << 10
 
 /** A stored schedule, with the options that `put` was given. */
@@ -76,7 +76,10 @@ const listNames: Names<ListSchedulesOptions> = { prefix: true, after: true, limi
 /** The queue operations that stored schedules depend on. */
 interface ScheduledQueue<Data> {
   readonly name: string
-  /** Validates and serializes the data, and determines its key, before the first `await`. */
+  /**
+   * Validates and serializes a job's data, and computes its key. The data is captured synchronously, so the caller may
+   * mutate it afterwards.
+   */
   capture(data: Data, options: { readonly key?: string | undefined }): Promise<Captured>
   read(bytes: Uint8Array): Promise<Data>
 }
@@ -214,7 +217,7 @@ export class StoredSchedules<Data> {
         `the data of the schedule has ${data.length} bytes`,
         `at most ${DATA_BYTES_MAX} are accepted: store it elsewhere, and pass its key`,
       )
-    // Validates the options of the jobs now, and not at the first occurrence.
+    // Build a job and discard it, so that invalid job options are rejected now and not at the first occurrence.
     const { priority, expiresInMs } = settings
     newJob(this.#context.runtime, this.#queue.name, captured, { priority, expiresInMs })
     return { settings: { ...settings, key }, firstAt, data }
@@ -252,7 +255,10 @@ export class StoredSchedules<Data> {
     })
   }
 
-  /** Commits what `plan` returns if the rows are unchanged, and otherwise plans again. Returns the rows of the last plan. */
+  /**
+   * Updates a schedule with optimistic concurrency control: reads its rows, and commits the operations that `plan`
+   * returns if the rows are unchanged; otherwise it starts over. Returns the rows that it read last.
+   */
   async #update(
     id: string,
     call: CallOptions,
@@ -266,7 +272,7 @@ export class StoredSchedules<Data> {
     }
   }
 
-  /** Writes the state, and moves the timer. */
+  /** Returns the operations that store a schedule's new state, and move its timer row to the next occurrence. */
   #advance(rows: ScheduleRows, { settings }: Definition, state: State): Operation[] {
     const queue = this.#queue.name
     const timer = timerFor(rows.id, settings, state)

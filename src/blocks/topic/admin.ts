@@ -9,7 +9,7 @@ import type { PublishedEvent } from './event.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
 
-/** A page ends once it has read this much. */
+/** A page of events ends once this many bytes have been read. */
 const PAGE_BYTES = 2_000_000
 const SCANNED_EVENTS_MAX = 10_000
 
@@ -25,12 +25,14 @@ const codec: EventCodec<unknown> = {
 
 interface Page<Item> {
   readonly items: Item[]
-  /** Undefined if this is the last page. */
+  /** The cursor of the next page, or undefined if this is the last page. */
   readonly next: string | undefined
 }
 
 interface EventPageOptions extends CallOptions {
-  /** `start`, the cursor of an event, or `latest` for the last `limit` events of each partition. */
+  /**
+   * Where to start reading: `start`, the cursor of an event, or `latest` for the last `limit` events of each partition.
+   */
   readonly from: string
   readonly key?: string | undefined
   readonly limit: number

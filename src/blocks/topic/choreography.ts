@@ -129,8 +129,8 @@ async function groupsOf(
   const found: ((event: LogEvent) => Handling)[] = []
   for await (const group of listNames(store, `+group\0${topic}\0`, readOptions)) {
     const rows = new GroupRows(topic, group)
-    // The rows are read in the order in which an event moves through them during a replay, so an event that moves
-    // meanwhile may be seen twice but is not missed.
+    // Read the dead letters first, then the replayed events, then the committed progress. A replayed event moves
+    // through these rows in that order, so one that moves meanwhile may be seen twice but is not missed.
     const errors = new Map<string, string>()
     for await (const row of store.range(rows.deadLetters, readOptions)) {
       const { event, error } = decodeDeadLetter(row)

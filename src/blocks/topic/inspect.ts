@@ -26,7 +26,10 @@ export interface GroupState extends Lag {
 /** A member of a consumer group. */
 export interface GroupProcess {
   readonly name: string
-  /** The number of the group's 16 key slots assigned to this member. A member with 0 stands by until another leaves. */
+  /**
+   * How many of the group's 16 slots (virtual partitions of the keys) are assigned to this member. A member with 0
+   * stands by until another leaves.
+   */
   readonly share: number
 }
 
@@ -57,8 +60,8 @@ export async function topicNames(
 }
 
 /**
- * Whether the store shows that the topic's events are in Kafka, although `log` is the store's own. It shows that once a
- * consumer group has offsets that `log` cannot have, or the outbox relay has forwarded an event.
+ * Detects that a topic's events are in Kafka although this process only has the store's built-in log. The evidence is a
+ * consumer group with offsets that the built-in log cannot have, or an event that the outbox relay has forwarded.
  */
 export async function isInExternalLog(
   store: KeyValueStore,
@@ -83,7 +86,10 @@ export async function isInExternalLog(
   return (await Promise.all([hasForeignOffsets(), wasOnlyRelayed()].map(falseIfForbidden))).includes(true)
 }
 
-/** The log that holds the events of a topic. Those of an event store stay in the store, even if topics are in Kafka. */
+/**
+ * Returns the log that holds a topic's events. The topic of an event store is always in the key-value store, even if
+ * other topics are in Kafka.
+ */
 export async function logOf(
   store: KeyValueStore,
   log: EventLog,
@@ -98,7 +104,10 @@ export async function logOf(
   return (await falseIfForbidden(hasStreams())) ? new StoredEventLog(store, options) : log
 }
 
-/** A role for one topic need not include the rows that these checks read. */
+/**
+ * Treats a check that fails with `forbidden` as false, because a user with a role for one topic may not be allowed to
+ * read the rows that it needs.
+ */
 const falseIfForbidden = (check: Promise<boolean>): Promise<boolean> =>
   check.catch((error: unknown) => {
     if (hasCode(error, 'forbidden')) return false
@@ -134,7 +143,7 @@ export interface GroupSample extends GroupState {
 
 interface SampleLimits {
   readonly groupsMax: number
-  /** Shared by the dead letters of all groups. */
+  /** The maximum number of dead-letter rows that are read for all groups together. */
   readonly rowsMax: number
   readonly rowsPerGroupMax: number
 }
@@ -170,7 +179,10 @@ export async function sampleGroups(
   return samples
 }
 
-/** Counts the outbox's dead letters of each topic. The limits apply to a topic as they do to a group. */
+/**
+ * Counts each topic's outbox dead letters. `rowsMax` limits the rows read in total, and `rowsPerGroupMax` those read
+ * per topic.
+ */
 export async function sampleOutbox(
   store: KeyValueStore,
   { groupsMax, rowsMax, rowsPerGroupMax }: SampleLimits,

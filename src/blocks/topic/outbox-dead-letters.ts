@@ -6,17 +6,24 @@ import { type DeadEvent, type EventCodec, toDeadEvent } from './group/dead-lette
 import { outboxTopic } from './stored-log/outbox-topic.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
-// These rows share a key prefix with the relay's position, so the relay's role may access them.
+// The key prefix of the outbox's dead letters. The outbox relay stores its position under the same prefix, so its role
+// already grants access to them.
 const SPACE = '+outbox\0'
 const prefixOf = (topic: string): string => `${SPACE}${topic}\0dead\0`
 
-/** The row of a refused event. Like a group's dead letter, its key ends with a partition and an offset: the outbox's. */
+/**
+ * The key of the dead letter for an outbox event that the external log has refused. As for a consumer group's dead
+ * letters, it ends with a partition and an offset, here those of the event in the outbox.
+ */
 export const outboxDeadLetterKey = (topic: string, offset: number): Uint8Array =>
   utf8(`${prefixOf(topic)}0\0${`${offset}`.padStart(15, '0')}`)
 
 export const outboxDeadLetterRange = (topic: string): KeyRange => prefixRange(utf8(prefixOf(topic)))
 
-/** See `Topic.outboxDeadLetters`. It needs only the store: a relay forwards the replayed events. */
+/**
+ * Implements `Topic.outboxDeadLetters`. It needs no Kafka connection, because a replay only puts the event back into
+ * the outbox, from where a relay forwards it.
+ */
 export async function* outboxDeadLetters<Data>(
   store: KeyValueStore,
   topic: string,

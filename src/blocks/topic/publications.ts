@@ -26,7 +26,10 @@ export class Publications implements WriteSet {
     this.#read = read
   }
 
-  /** Calls `createEvent` before it returns, unless this attempt has already published under the idempotency key. */
+  /**
+   * Buffers an event for the transaction's commit. `createEvent` is called synchronously, unless this attempt has
+   * already published an event with the same idempotency key.
+   */
   add(
     { operation }: EventLog,
     name: string,
@@ -41,7 +44,8 @@ export class Publications implements WriteSet {
     }
     if (idempotencyKey !== undefined && this.#topics.get(name)?.keys.has(idempotencyKey)) return
     const event = createEvent()
-    // `addTo` rejects with this error, unless the transaction's function throws first.
+    // Prevent an unhandled rejection. `addTo` rethrows the error at commit time, unless the transaction's function
+    // throws first.
     event.catch(() => undefined)
     const topic: Publication = this.#topics.get(name) ?? {
       operation: (events) => operation(name, events),
@@ -53,7 +57,10 @@ export class Publications implements WriteSet {
     this.#topics.set(name, topic)
   }
 
-  /** An event with an idempotency key is a commit of its own, so that a duplicate skips only that event. */
+  /**
+   * Returns the events as commits that are applied later, once the enclosing SQL transaction has committed. An event
+   * with an idempotency key gets its own commit, so that a duplicate skips only that event.
+   */
   async toStaged(): Promise<readonly StagedCommit[]> {
     const commits: StagedCommit[] = []
     for (const [name, { operation, keys, events: pending }] of this.#topics) {
@@ -77,8 +84,8 @@ export class Publications implements WriteSet {
   }
 
   /**
-   * Skips events whose idempotency key was already used. The comparisons make the transaction retry if a key's state
-   * changes before the commit.
+   * Adds the events to the transaction's commit, except those whose idempotency key was already used. The commit is
+   * conditional on those checks, so the transaction is retried if a key is used or expires meanwhile.
    */
   async addTo({ operations, comparisons }: Changes): Promise<void> {
     for (const [name, topic] of this.#topics) {

@@ -10,7 +10,10 @@ import { type KeyedEvent, StoredEventLog } from './stored-log/stored-event-log.t
 /** Maximum number of events, and of bytes, in one append. */
 const EVENTS_MAX = 1_000
 const BYTES_MAX = 512 << 10
-/** Each idempotency key adds a comparison and an operation to the commit, and etcd needs a few of its own. */
+/**
+ * The maximum number of idempotency keys in one append. Each adds a comparison and an operation to the commit, which
+ * must stay within etcd's limit with room for a few more.
+ */
 const KEYS_MAX = 120
 const TIMEOUT_MS = 5_000
 
@@ -41,7 +44,10 @@ export class Publisher {
     this.#topic = topic
   }
 
-  /** Rejects with `timeout` or `aborted`. The outcome of the error is `unknown` if the event was already sent. */
+  /**
+   * Queues an event for the next append. It may reject with `timeout` or `aborted`; the error's `outcome` is `unknown`
+   * if the event had already been sent.
+   */
   publish(
     event: NewEvent,
     { timeoutMs = TIMEOUT_MS, signal }: CallOptions,
@@ -86,14 +92,17 @@ export class Publisher {
             else batch[i]!.resolve(outcome)
           }
         }
-        // This has no effect on the events that are already settled.
+        // Reject the rest of the batch. Events that were resolved or rejected above keep their result.
         for (const { reject } of batch) reject(error)
       }
     }
     this.#isSending = false
   }
 
-  /** Returns the position of each event, or undefined for an event that is left to `appendOnce`. */
+  /**
+   * Appends a batch, and returns the position of each event. An entry is undefined if its event has an idempotency key
+   * and was not appended here; the caller then passes it to `appendOnce`.
+   */
   async #append(batch: readonly PendingEvent[]): Promise<readonly (EventPlace | undefined)[]> {
     const log = this.#log
     if (batch.every(({ idempotencyKey }) => idempotencyKey === undefined)) {

@@ -15,13 +15,16 @@ import { outboxDeadLetterRange } from './outbox-dead-letters.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 
-/** See `Topic.remove`. It takes several commits, and a second call completes one that was interrupted. */
+/**
+ * Implements `Topic.remove`. It takes several commits; if it is interrupted, calling it again completes the removal.
+ */
 export async function removeTopic(
   { store, log }: TopicContext,
   topic: string,
   options: CallOptions,
 ): Promise<boolean> {
-  // No sequence has a row 0. Deleting it tests for write access, before a user who may only consume deletes any group.
+  // Test for write access to the topic by deleting row 0 of its log, which never exists. A user who may only consume
+  // thus fails here, before any consumer group is deleted.
   await store.delete(numberedKey(utf8(`+topic\0${topic}\0`), 0), options)
   await checkNoEventStore(store, topic, options)
   const { start, end } = await log.extent(topic, options)
@@ -55,10 +58,11 @@ export async function removeTopic(
   return groups.length > 0 || hadRefused || countBetween(start, end) > 0
 }
 
-/** Throws if the log cannot be trimmed, before anything is deleted. */
+/** Throws if the log does not allow deleting events. It is called first, so that the topic is not partly removed. */
 async function checkCanTrim(log: EventLog, topic: string): Promise<void> {
   const retention = await log.retention?.(topic).catch((error: unknown) => {
-    // Without the permission to read the configuration, `trim` finds out.
+    // If the user may not read the topic's configuration, skip this check. `trim` then fails later if it is not
+    // allowed.
     if (!hasCode(error, 'forbidden')) throw error
   })
   if (retention?.canTrim !== false) return
@@ -69,7 +73,7 @@ async function checkCanTrim(log: EventLog, topic: string): Promise<void> {
   )
 }
 
-/** Returns whether there were any. */
+/** Deletes the topic's outbox dead letters, and returns whether there were any. */
 async function deleteOutboxDeadLetters(
   store: KeyValueStore,
   topic: string,
@@ -78,13 +82,13 @@ async function deleteOutboxDeadLetters(
   try {
     return await deleteRange(store, outboxDeadLetterRange(topic), options)
   } catch (error) {
-    // The role for removing a topic does not include the outbox. The dead letters then stay listed.
+    // A user who may remove a topic may lack access to the outbox. Its dead letters are then left in place.
     if (!hasCode(error, 'forbidden')) throw error
     return false
   }
 }
 
-/** An event store publishes to the topic of the same name, and its projections are rebuilt from that topic. */
+/** Throws `invalid` if the topic belongs to the event store of the same name, whose projections are rebuilt from it. */
 async function checkNoEventStore(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
   try {
     for await (const _ of store.range(prefixRange(utf8(`+stream\0${name}\0`)), { ...options, limit: 1 }))
@@ -93,12 +97,12 @@ async function checkNoEventStore(store: KeyValueStore, name: string, options: Ca
         'use trim to remove old events',
       )
   } catch (error) {
-    // The role for removing a topic does not include reading event stores.
+    // A user who may remove a topic may lack read access to event stores. The check is then skipped.
     if (!hasCode(error, 'forbidden')) throw error
   }
 }
 
-/** Returns whether the range had rows. */
+/** Deletes all rows in a key range, in batches, and returns whether there were any. */
 async function deleteRange(store: KeyValueStore, range: KeyRange, options: CallOptions): Promise<boolean> {
   const limit = limits.commitOperationsMax
   for (let from = range.from; ; ) {

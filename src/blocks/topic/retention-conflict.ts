@@ -4,10 +4,16 @@ import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import type { TopicContext } from './topic-context.ts'
 
-/** The delay before the next check of a topic that does not exist yet, or whose log is unavailable. */
+/**
+ * The delay before the retention settings of a topic are checked again, if it did not exist yet or its log was
+ * unavailable.
+ */
 const RECHECK_MS = 10_000
 
-/** When each topic is checked next. A program may open a topic for every event, so `Topic` cannot hold this. */
+/**
+ * When the retention settings of each topic are checked next. This is module state and not a field of `Topic`, because
+ * a program may create a new `Topic` object for every event.
+ */
 const dueAtMsByLog = new WeakMap<EventLog, Map<string, number>>()
 
 /**
@@ -38,7 +44,8 @@ export function warnOfRetentionConflict(
       return logOf(context).warn({ event: 'retention-conflict', where, keepMs }, message)
     },
     (err: unknown) => {
-      // The publisher or reader that caused this check reports an unavailable log itself.
+      // If the log is unavailable, check again later without logging. The publisher or reader that triggered this check
+      // reports that error itself.
       if (!hasCode(err, 'forbidden')) return checkLater()
       return logOf(context).warn({ event: 'retention-unknown', where, err }, `${where}: ${errorText(err)}`)
     },

@@ -9,34 +9,40 @@ import type { BlockContext } from '../core/block-context.ts'
 import { awaitRow } from '../core/rows/await-row.ts'
 import { handledByAllGroups, type TrimContext, trimTopic } from './trim.ts'
 
-// A user with only the role `publisher` can read neither events nor the offsets of groups. To apply `keepMs` it writes
-// a request, which the leader serves. A request is served once, so a topic is no longer trimmed after `keepMs` is
-// removed from the program.
+// Trimming on behalf of publishers. A user with only the role `publisher` can read neither events nor the offsets of
+// groups, so it cannot apply the retention period `keepMs` itself. It writes a request row, and the cluster's leader
+// node serves it. Each request is served once, so a topic is no longer trimmed after `keepMs` is removed from the
+// program.
 
 const SPACE = '+retention\0'
 export const retentionRequests = prefixRange(utf8(SPACE))
 
 const requestKey = (topic: string): Uint8Array => utf8(`${SPACE}${topic}`)
-/** Expires a request that no node serves, or a response that no client reads. */
+/** The TTL of request and response rows, so that they disappear if no node serves them or no client reads them. */
 const TTL_MS = 10 * 60_000
 const RESPONSE_MS = 30_000
 
 type RetentionRow =
   | { readonly kind: 'trim'; readonly keepMs: number }
-  /** Asks for the offsets of the groups. It is used for a topic in Kafka, which only the client can trim. */
+  /**
+   * A request for the position up to which all consumer groups have handled the events. It is used for a topic in
+   * Kafka, which only the client can trim.
+   */
   | { readonly kind: 'offsets'; readonly end: string }
-  /** The leader's response to `offsets`. */
+  /** The leader node's response to an `offsets` request: all groups have handled the events before `before`. */
   | { readonly kind: 'handled'; readonly before: string }
 
 const encode = (row: RetentionRow): Uint8Array => utf8(JSON.stringify(row))
 const decode = (value: Uint8Array): RetentionRow => JSON.parse(text(value)) as RetentionRow
 
-/** Asks the leader to remove the events that are older than `keepMs` and that every group has handled. */
+/**
+ * Asks the cluster's leader node to remove the events that are older than `keepMs` and that every group has handled.
+ */
 export async function requestTrim({ store }: BlockContext, topic: string, keepMs: number): Promise<void> {
   await store.put(requestKey(topic), encode({ kind: 'trim', keepMs }), { ttlMs: TTL_MS })
 }
 
-/** Asks the leader for the result of `handledByAllGroups`. */
+/** Asks the cluster's leader node for the log position before which every consumer group has handled all events. */
 export async function requestOffsets(
   context: BlockContext,
   topic: string,
@@ -58,7 +64,10 @@ export async function requestOffsets(
   )
 }
 
-/** Serves one row of `retentionRequests`. A request that fails is dropped: its publisher repeats it. */
+/**
+ * Serves one trim or offsets request on the leader node. A request that fails is dropped, because its publisher repeats
+ * it.
+ */
 export async function serveRetentionRequest(
   context: TrimContext,
   { key, value, version }: StoredRow,
@@ -67,7 +76,7 @@ export async function serveRetentionRequest(
   let isRequest = true
   try {
     const topic = text(key).slice(SPACE.length)
-    // This also keeps a request away from the outbox, whose sequences are named `+topic`.
+    // Validating the name also prevents a request from trimming the outbox, whose logs are named `+<topic>`.
     checkTopicName(topic)
     const row = decode(value)
     if (row.kind === 'handled') isRequest = false
@@ -83,7 +92,7 @@ export async function serveRetentionRequest(
         response === undefined
           ? ({ kind: 'delete', key } as const)
           : ({ kind: 'put', key, value: encode(response), ttlMs: TTL_MS } as const)
-      // If the comparison fails, a newer request has replaced this one.
+      // The result is ignored: if the commit fails, a newer request has replaced this one, and is served separately.
       await context.store.commit({ comparisons: [{ key, version }], operations: [operation] })
     }
   }

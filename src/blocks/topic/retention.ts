@@ -12,22 +12,29 @@ import { trimTopic } from './trim.ts'
 const INTERVAL_FRACTION = 0.1
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_MAX = 60 * 60_000
-/** Each denied request is written to the audit log, so a user without the role retries rarely. */
+/**
+ * The delay before the next trim after one was refused for lack of a role. It is long because each refusal is written
+ * to the audit log.
+ */
 const FORBIDDEN_DELAY_MS = 60_000
 
 interface RetentionState {
   readonly task: BackgroundTask
   nextAtMs: number
-  /** The user is not permitted to trim the topic, so it sends requests to the leader. */
+  /** Whether this process asks the cluster's leader node to trim the topic, because its own user may not. */
   delegatesToLeader: boolean
 }
 
-/** Keyed by topic and `keepMs`, so that a program that opens the topic for every event does not trim every time. */
+/**
+ * The trimming state of each store, by topic and `keepMs`. It outlives `Topic` objects, so that a program that opens
+ * the topic for every event does not trim every time.
+ */
 const statesByStore = new WeakMap<KeyValueStore, Map<string, RetentionState>>()
 
 /**
  * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an
- * election: a repeated trim only costs a few reads. A process with only the role `publisher` asks the leader to do it.
+ * election: a repeated trim only costs a few reads. A process with only the role `publisher` asks the cluster's leader
+ * node to do it.
  */
 export class Retention {
   readonly #context: TopicContext
@@ -60,7 +67,7 @@ export class Retention {
     return Math.min(Math.max(this.#keepMs * INTERVAL_FRACTION, INTERVAL_MS_MIN), INTERVAL_MS_MAX)
   }
 
-  /** Cheap enough to call for each event. When a trim is due, it starts one in the background. */
+  /** Starts a trim in the background if one is due. It is cheap enough to call for each event. */
   trimIfDue(): void {
     if (this.#context.runtime.clock.monotonicMs() >= this.#state.nextAtMs) void this.#run()
   }
@@ -97,7 +104,10 @@ export class Retention {
     else await trimTopic(context, topic, options, (end) => requestOffsets(context, topic, end))
   }
 
-  /** This is only a warning, because a consumer often shares the definition of a topic with its publishers. */
+  /**
+   * Logs that `keepMs` has no effect because the user lacks the role. It is only a warning, because consumers often
+   * share a topic's definition, including `keepMs`, with its publishers.
+   */
   #logForbidden(err: unknown): void {
     this.#state.delegatesToLeader = false
     const where = `topic ${this.#topic}`

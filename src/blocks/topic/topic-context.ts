@@ -7,6 +7,6 @@ import type { GroupLimits } from './group/group-limits.ts'
 export interface TopicContext extends BlockContext {
   readonly log: EventLog
   readonly session: ClaimSession
-  /** Overrides `GROUP_LIMITS`. */
+  /** Overrides the default memory limits of consumer group members (`GROUP_LIMITS`). */
   readonly groupLimits?: GroupLimits | undefined
 }

@@ -158,7 +158,7 @@ export interface TopicHandle<Data> extends Participant<Data, TxPublishOptions | 
   readonly log: EventLog
   /** Decodes the data of an event in the log. */
   read(bytes: Uint8Array): Data | Promise<Data>
-  /** Warns if the log deletes events earlier than the topic promises. */
+  /** Warns if the external log, such as Kafka, is configured to delete events earlier than the topic promises. */
   checkRetention(): void
 }
 
@@ -301,7 +301,7 @@ export class Topic<Data> {
    * inspection and replays: it does not change the offsets of any consumer group.
    */
   read(options: ReadTopicOptions = {}): AsyncIterable<PublishedEvent<Data>> {
-    // Options that are not an object are rejected when the iteration starts.
+    // Copy the options now, because the iteration starts later. Options that are not an object are rejected only then.
     return this.#events(options?.constructor === Object ? { ...options } : options)
   }
 
@@ -439,15 +439,16 @@ export class Topic<Data> {
   }
 
   /**
-   * Computes the key from the data as consumers receive it. If that yields no key, because the schema strips a field,
-   * it falls back to the key of the data that the caller provided.
+   * Computes an event's ordering key from its data as consumers receive it, after the schema. If that yields no key,
+   * because the schema strips a field, it falls back to the key of the data that the caller provided.
    */
   async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
     let key: string | undefined
     try {
       key = this.#keyOf!(await this.#decode(bytes))
     } catch {
-      // `providedKey` throws if the key function fails on the caller's data too.
+      // The key function threw on the decoded data. Fall back to `providedKey` below, which throws if the function
+      // fails on the caller's data too.
     }
     if (typeof key !== 'string') key = providedKey()
     checkEventKey(key)

@@ -34,7 +34,7 @@ export async function handledByAllGroups(
       slotCount++
       before = earlier(before, positionFromText(text(value)))
     }
-    // The group is being created, and may need every event.
+    // A group that lacks offsets for some slots (virtual partitions) is still being created, and may need every event.
     if (slotCount < SLOTS) return end.map(() => 0)
   }
   return before
@@ -70,7 +70,7 @@ export async function trimTopic(
         for (const event of events) {
           next = after(next, event)
           if (event.timeMs < timeMs) continue
-          // This partition is finished. The others may still have older events.
+          // Stop reading this partition, which has reached the cutoff time. The others may still have older events.
           to = to.with(event.partition, event.offset)
           continue scan
         }

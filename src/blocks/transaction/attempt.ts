@@ -62,7 +62,7 @@ export class Attempt implements Tx, Staging {
   readonly #mayBeStaged: boolean
   readonly #used = new UsedKeys()
   readonly #writes: UsedKey[] = []
-  // These are created lazily, because most transactions need none of them.
+  // The following collections are created lazily, because most transactions need none of them.
   /** The indexes of the keyspaces that were written, by keyspace. */
   #indexes: Map<string, IndexSet> | undefined
   #indexRanges: readonly RangeComparison[] | undefined
@@ -70,7 +70,10 @@ export class Attempt implements Tx, Staging {
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
   #hasEnded = false
 
-  /** `mayBeStaged` is true if the attempt is part of an SQL transaction, on a store that supports staging. */
+  /**
+   * `mayBeStaged` is true if the attempt is part of an application's SQL transaction, and the store can stage writes
+   * there: record them now, and apply them once that transaction has committed.
+   */
   constructor(source: ReadSource, mayBeStaged = false) {
     this.#mayBeStaged = mayBeStaged
     this.#store = source.store
@@ -224,13 +227,16 @@ export class Attempt implements Tx, Staging {
     return writes as Writes
   }
 
-  /** Throws unless the block may write in this attempt. */
+  /** Throws if the attempt has ended, or if the block (such as a queue or a topic) belongs to another store. */
   admit({ kind, name, store }: JoiningBlock): void {
     this.#requireOpen()
     if (store !== this.#store) throw otherStoreError(kind, name)
   }
 
-  /** Reads a block's own row like an entry of a keyspace, and buffers the `put` that `update` returns. */
+  /**
+   * Reads an internal row of a building block as part of this transaction, with the same conflict detection as
+   * `tx.get`, and buffers the `put` that `update` returns.
+   */
   async updateRow<Result>(
     space: string,
     name: string,
@@ -240,7 +246,8 @@ export class Attempt implements Tx, Staging {
     this.#reads.request([used])
     await used.fetched
     this.#requireOpen()
-    // Nothing is awaited from here on, so concurrent updates of one row see each other.
+    // Nothing is awaited between this read and the write, so concurrent updates of one row in this transaction see each
+    // other's results.
     const { result, put } = update(used.isWritten ? (used.value as Uint8Array) : used.stored!.value)
     if (put !== undefined) this.#write(used, put.value, put.ttlMs)
     return result
@@ -253,7 +260,7 @@ export class Attempt implements Tx, Staging {
       this.#confirmations.set(claim, confirmationOf(claim, this.#store))
   }
 
-  /** The comparisons that prove that the confirmed events and jobs are still claimed by this process. */
+  /** The commit conditions that this process still holds its claims on the events and jobs passed to `tx.confirm`. */
   get claims(): readonly Comparison[] {
     return this.#confirmations === undefined ? [] : this.#confirmed.flatMap(({ comparisons }) => comparisons)
   }
@@ -289,7 +296,10 @@ export class Attempt implements Tx, Staging {
     return updates
   }
 
-  /** The attempt's keys if its commit can be batched, which requires that it uses only single keys of keyspaces. */
+  /**
+   * The keys that the attempt has used, if its commit can be batched with those of other transactions; otherwise
+   * undefined. Batching requires that it uses only single keys of keyspaces: no ranges, indexes or other writes.
+   */
   get batchKeys(): string[] | undefined {
     if (!this.#isBatched || this.#hasOtherWrites || this.ranges.length > 0) return undefined
     if (this.#indexes !== undefined) return undefined
@@ -302,7 +312,10 @@ export class Attempt implements Tx, Staging {
       : [...this.#reads.ranges, ...this.#indexRanges]
   }
 
-  /** Builds the commit. Its comparisons start with `claims`. */
+  /**
+   * Builds the commit from the attempt's reads and writes. The `claims` come first among its comparisons, so that the
+   * caller can tell a lost claim from a conflict.
+   */
   async changes(claims: readonly Comparison[]): Promise<Changes> {
     const comparisons = [...claims]
     const reads = this.#reads.all
@@ -335,12 +348,18 @@ export class Attempt implements Tx, Staging {
     return changes
   }
 
-  /** Whether the attempt's writes can be applied later, which requires that it has not used any keyspace. */
+  /**
+   * Whether the attempt's writes can be staged: recorded in the application's SQL transaction, and applied once it has
+   * committed. That is possible only if the attempt has not read or written any keyspace.
+   */
   get canBeStaged(): boolean {
     return this.#mayBeStaged && this.#writes.length + this.#reads.all.length + this.ranges.length === 0
   }
 
-  /** Builds the staged form of the writes. `claims` and the confirmations become its fence. */
+  /**
+   * Builds the writes in the form that is applied later, once the application's SQL transaction has committed. `claims`
+   * and the writes of `tx.confirm` form the `fence`: if a claim is already lost, nothing is staged.
+   */
   async staged(claims: readonly Comparison[]): Promise<StagedCommits> {
     const commits: StagedCommit[] = []
     for (const writes of this.#writeSets?.values() ?? []) commits.push(...(await writes.toStaged()))
@@ -389,7 +408,10 @@ export class Attempt implements Tx, Staging {
   }
 }
 
-/** Returns the attempt behind the option `tx`, for a block whose methods have no counterpart in `Tx`. */
+/**
+ * Validates the option `tx`, and returns it as an `Attempt`. It is for building blocks that join a transaction through
+ * that option and have no method on `Tx`.
+ */
 export function joinAttempt(tx: unknown, block: JoiningBlock): Attempt {
   if (!(tx instanceof Attempt)) refuseArgument(`tx is ${described(tx)}`, 'pass the `tx` of `dure.transact`')
   tx.admit(block)

@@ -1,6 +1,6 @@
 /** The queue entry of a transaction that had a conflict. */
 export interface Ticket {
-  /** Resolves when no earlier ticket needs one of this ticket's keys. */
+  /** Resolves when the transaction may retry: no transaction that was queued earlier needs one of its keys. */
   readonly ready: Promise<void>
 }
 
@@ -15,7 +15,7 @@ interface QueuedTicket extends Ticket {
  * process that use the same keys. Such transactions run in the order in which they had their first conflict.
  */
 export class ConflictQueue {
-  /** Oldest first. */
+  /** The transactions that had a conflict and have not finished, oldest first. */
   readonly #tickets: QueuedTicket[] = []
 
   /** Queues a transaction for the keys that its retry will need. The caller must release the ticket. */
@@ -32,7 +32,7 @@ export class ConflictQueue {
     return this.#tickets.length === 0
   }
 
-  /** Returns whether a queued or running ticket needs one of the keys. */
+  /** Returns whether a transaction that had a conflict, and is waiting or retrying, needs one of these keys. */
   isReserved(keys: ReadonlySet<string>): boolean {
     return this.#tickets.some((ticket) => intersect(ticket.keys, keys))
   }

@@ -3,22 +3,28 @@ import type { Clock } from '../../runtime/clock.ts'
 
 /** The weight of the latest transaction in the moving averages of a key. */
 const SMOOTHING = 1 / 8
-/** One unlucky transaction counts for at most this many conflicts. */
+/**
+ * The most conflicts that one transaction adds to a key's moving average, so that one unlucky transaction does not
+ * cause long pauses.
+ */
 const CONFLICTS_MAX = 6
-/** A key with fewer conflicts per transaction is no longer contended. */
+/** A key stops counting as contended when its average number of conflicts per transaction falls below this. */
 const CONFLICTS_MIN = 0.05
-/** Timers cannot wait less, and a pause costs another run of the function. */
+/**
+ * The shortest pause on a contended key. Shorter ones are skipped: timers cannot wait less, and each pause costs
+ * another run of the transaction's function.
+ */
 const PAUSE_MS_MIN = 1
 const PAUSE_MS_MAX = 500
 const FORGET_AFTER_MS = 2_000
 const KEYS_MAX = 1_024
 
-/** A committed transaction, as the pacer needs it. */
+/** What `ContentionPacer` needs to know about a transaction that has committed. */
 export interface PacedCommit {
-  /** The keys that it read and wrote, with the versions that it read. */
+  /** The keys that the transaction both read and wrote, with the versions that it read. */
   readonly updates: ReadonlyMap<string, Version>
   readonly version: Version
-  /** For each key, how many of its attempts lost to another process. */
+  /** For each key, how many attempts of the transaction failed because another process had written that key. */
   readonly conflicts: ReadonlyMap<string, number> | undefined
   /** The duration of the attempt that committed. */
   readonly attemptMs: number
@@ -40,7 +46,7 @@ interface ContendedKey {
  */
 export class ContentionPacer {
   readonly #clock: Clock
-  /** In the order of their last commits. */
+  /** The contended keys, ordered by when this process last committed to them. */
   readonly #keys = new Map<string, ContendedKey>()
 
   constructor(clock: Clock) {
@@ -70,7 +76,8 @@ export class ContentionPacer {
       const before = this.#keys.get(name)
       const average = smoothed(before?.conflicts ?? 0, Math.min(conflicts?.get(name) ?? 0, CONFLICTS_MAX))
       const key: ContendedKey = {
-        // If no other process has written since the last commit, the pause was wasted.
+        // If no other process has written the key since this process last did, the pause was unnecessary, so halve the
+        // conflict estimate to shorten the next one.
         conflicts: before?.version === readVersion ? average / 2 : average,
         attemptMs: smoothed(before?.attemptMs ?? attemptMs, attemptMs),
         version,
@@ -91,6 +98,9 @@ export class ContentionPacer {
 
 const smoothed = (average: number, latest: number): number => average + SMOOTHING * (latest - average)
 
-/** The pause is quadratic so that it stays short for two contenders, and still spreads out dozens of them. */
+/**
+ * How long this process waits after a commit before it updates the contended key again. The pause is quadratic in the
+ * conflict rate, so that it stays short for two contenders and still spreads out dozens of them.
+ */
 const pauseMs = ({ conflicts, attemptMs }: ContendedKey): number =>
   Math.min(2 * conflicts * (1 + conflicts) * attemptMs, PAUSE_MS_MAX)

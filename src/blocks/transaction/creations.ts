@@ -3,11 +3,14 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 import type { Changes, ReadKey, WriteSet } from './participant.ts'
 
-/** Rows that create something, such as a job. If `unused` does not hold, it exists already, and nothing is written. */
+/**
+ * The writes that create an item, such as a job or a saga. `unused` is the condition that its unique key does not exist
+ * yet; if the item exists already, `operations` are skipped.
+ */
 export interface Creation {
   readonly operations: readonly Operation[]
   readonly unused?: Comparison | undefined
-  /** Written even if it exists already. */
+  /** A write that is made even if the item exists already and `operations` are skipped. */
   readonly always?: Operation | undefined
 }
 
@@ -17,13 +20,13 @@ export const commitsOf = ({ operations, unused, always }: Creation): StagedCommi
 ]
 
 interface CheckedCreation {
-  /** Empty if it exists already. */
+  /** The writes that create the item. Empty if it exists already. */
   readonly operations: readonly Operation[]
-  /** The version at which its unique key was read. */
+  /** The version at which the item's unique key was read. The commit is conditional on it. */
   readonly comparison?: Comparison
 }
 
-/** The write set for participants that create something unless it exists. */
+/** Buffers the items, such as jobs and sagas, that a transaction creates unless they already exist. */
 export class Creations implements WriteSet {
   readonly #read: ReadKey
   readonly #mayBeStaged: boolean
@@ -35,12 +38,16 @@ export class Creations implements WriteSet {
     this.#mayBeStaged = mayBeStaged
   }
 
-  /** Reads the unique key while the transaction's function continues, unless the creation may be staged. */
+  /**
+   * Buffers an item, and starts checking whether it exists while the transaction's function continues. The check is put
+   * off if the writes may be staged in an SQL transaction, which needs no read.
+   */
   add(creation: Promise<Creation>): void {
     this.#creations.push(creation)
     const checked = this.#mayBeStaged ? undefined : this.#check(creation)
     if (checked !== undefined) this.#checked.push(checked)
-    // `addTo` or `toStaged` rejects with the error, unless the function throws first.
+    // Prevent an unhandled rejection. `addTo` or `toStaged` rethrows the error at commit time, unless the transaction's
+    // function throws first.
     const last = checked ?? creation
     last.catch(() => undefined)
   }
@@ -55,7 +62,7 @@ export class Creations implements WriteSet {
       const { always } = await this.#creations[i]!
       if (always !== undefined) write(commit, always)
       if (comparison !== undefined) {
-        // Of several creations under one key, only the first takes effect.
+        // If the transaction creates several items with the same unique key, only the first takes effect.
         if (commit.comparisons.some(({ key }) => equalBytes(key, comparison.key))) continue
         commit.comparisons.push(comparison)
       }
@@ -72,7 +79,10 @@ export class Creations implements WriteSet {
   }
 }
 
-/** Creations may share a row, but a commit may write it only once. The last put wins. */
+/**
+ * Adds an operation to the commit, replacing an earlier put of the same key. Several created items may write the same
+ * row, but a commit may write each row only once.
+ */
 export function write({ operations }: Changes, operation: Operation): void {
   const at =
     operation.kind === 'put'

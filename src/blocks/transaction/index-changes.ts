@@ -5,8 +5,8 @@ import type { Changes } from './participant.ts'
 import type { UsedKey } from './used-keys.ts'
 
 /**
- * Adds the index changes of an attempt's writes to its commit, and returns the ranges that the commit must compare.
- * `changes.operations` starts with one operation for each of `writes`.
+ * Adds the secondary-index updates for an attempt's writes to its commit. Returns the key ranges that must be unchanged
+ * for the commit to succeed. `changes.operations` must start with one operation for each of `writes`.
  */
 export async function addIndexChanges(
   sets: ReadonlyMap<string, IndexSet>,

@@ -62,7 +62,7 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
   }
   if (has<KyselyTransaction>(tx, 'executeQuery')) {
     if (!tx.isTransaction) refuseClosed()
-    // Plugins would rename the columns and parse their values.
+    // Bypass the application's Kysely plugins, which could rename the columns of Dure's queries and parse their values.
     const plain = has<{ withoutPlugins(): KyselyTransaction }>(tx, 'withoutPlugins')
       ? tx.withoutPlugins()
       : tx
@@ -91,12 +91,18 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
   return client
 }
 
-/** Kysely and Prisma have a separate object for an open transaction. */
+/**
+ * A transaction status that always says "in a transaction" (`T`). It is used for Kysely and Prisma, whose transaction
+ * objects exist only for an open transaction.
+ */
 const KNOWN_OPEN = { getTransactionStatus: () => 'T' }
 
 const adapters = new WeakMap<object, SqlTransaction>()
 
-/** Returns the same adapter for the same transaction each time, because the store orders statements by that object. */
+/**
+ * Returns one cached adapter per SQL transaction. The store uses the adapter's identity to run the statements of one
+ * transaction in order.
+ */
 function adapterOf(tx: object, adapter: SqlTransaction): SqlTransaction {
   if (!adapters.has(tx)) adapters.set(tx, adapter)
   return adapters.get(tx)!

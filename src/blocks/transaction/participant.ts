@@ -13,11 +13,14 @@ export interface Participant<Data = unknown, Options = unknown> {
   readonly kind: string
   readonly name: string
   readonly store: KeyValueStore
-  /** Buffers a write in one of the attempt's write sets. It must capture `data` before it returns, because the caller may reuse it. */
+  /**
+   * Buffers one write, such as a job to add, in the transaction's current attempt. It must copy or serialize `data`
+   * before it returns, because the caller may reuse it.
+   */
   stage(attempt: Staging, data: Data, options: Options): void
 }
 
-/** One attempt of a transaction, as its participants see it. */
+/** One attempt of a transaction, as seen by the queues, topics and sagas that write in it. */
 export interface Staging {
   /** Returns the attempt's only instance of this class, and creates it on first use. */
   writeSet<Writes extends WriteSet>(type: WriteSetClass<Writes>): Writes
@@ -27,11 +30,17 @@ export interface Staging {
 export interface WriteSet {
   /** Adds the writes to the commit, with a comparison for each key that was read. A rejection fails the transaction. */
   addTo(commit: Changes): Promise<void>
-  /** Returns the writes as commits that need no earlier read: each one is skipped if its comparisons fail. */
+  /**
+   * Returns the writes as conditional commits that can be applied later, once the application's SQL transaction has
+   * committed. They need no earlier read: each one is skipped if its comparisons fail.
+   */
   toStaged(): Promise<readonly StagedCommit[]>
 }
 
-/** If `mayBeStaged`, the write set must not read before `addTo`, because the reads may not be needed. */
+/**
+ * The constructor of a `WriteSet`. If `mayBeStaged` is true, the write set must not read from the store before `addTo`,
+ * because `toStaged` may be called instead and needs no reads.
+ */
 export type WriteSetClass<Writes extends WriteSet = WriteSet> = new (
   read: ReadKey,
   mayBeStaged: boolean,
@@ -46,7 +55,10 @@ export interface Changes {
   readonly comparisons: Comparison[]
 }
 
-/** Returns the participant of a block that the user passed to `call`. Throws `invalid` unless it is a block of this kind. */
+/**
+ * Returns the internal `Participant` interface of a queue, topic or saga that the user passed to the method `call`.
+ * Throws `invalid` if the object is not of this `kind`.
+ */
 export function participantOf(block: unknown, kind: string, call: string): Participant {
   const participant = (block as { readonly [internal]?: Participant } | null | undefined)?.[internal]
   if (participant?.kind === kind) return participant

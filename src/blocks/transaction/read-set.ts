@@ -40,7 +40,10 @@ export class ReadSet {
   readonly #ranges: RangeComparison[] = []
   /** The number of requests to the store. The values of a single request come from one snapshot. */
   #requestCount = 0
-  /** Whether a value may have been stale already when the transaction started. */
+  /**
+   * Whether a read used eventual consistency, and so may have returned a value that was already outdated when the
+   * transaction started.
+   */
   #mayBeStale = false
 
   constructor({ store, options, consistency, batcher }: ReadSource) {
@@ -71,7 +74,10 @@ export class ReadSet {
     return rows
   }
 
-  /** Reads the first rows of a range. The rest of the range may change without a conflict. */
+  /**
+   * Reads the first `limit` rows of a range. Only the part that was read is validated at the commit, so changes to the
+   * rest of the range cause no conflict.
+   */
   async page(range: KeyRange, { limit, reverse }: RangePage): Promise<readonly StoredRow[]> {
     this.#requestCount++
     const rows: StoredRow[] = []
@@ -82,7 +88,7 @@ export class ReadSet {
     return rows
   }
 
-  /** Adds an existing key that was read elsewhere. */
+  /** Makes the commit conditional on the version of an existing key that was read outside this read set. */
   require({ key, version }: Comparison): void {
     this.#requestCount++
     this.#ranges.push({ from: key, to: keyAfter(key), rows: [{ key, version }] })

@@ -2,13 +2,14 @@ import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 
 /**
- * Warns if two transactions of one request resolve with the same idempotency key, and one of them was skipped. The store
- * cannot tell that from a retry, but a request has no reason to retry a transaction that has resolved.
+ * Warns if one request uses the same idempotency key for two transactions, so that one of them was skipped as a
+ * duplicate. The store cannot tell that mistake from a retry, but a request has no reason to retry a transaction that
+ * has already succeeded.
  */
 export class ReusedKeys {
   readonly #context: BlockContext
   readonly #currentCall: () => object | undefined
-  /** For each request, whether the last transaction with each key was skipped. */
+  /** For each request, by idempotency key: whether the last transaction with that key was skipped as a duplicate. */
   readonly #resolved = new WeakMap<object, Map<string, boolean>>()
 
   constructor(context: BlockContext, currentCall: () => object | undefined) {

@@ -33,7 +33,7 @@ export class StoredResult {
     return { key: this.#key, version: absent }
   }
 
-  /** Throws `invalid` if the result cannot be encoded as JSON. */
+  /** Returns the write that stores the transaction's result. Throws `invalid` if it cannot be encoded as JSON. */
   async operation(result: unknown): Promise<Operation> {
     return { kind: 'put', key: this.#key, value: await codec.encode({ result }), ttlMs: RETENTION_MS }
   }

@@ -60,7 +60,7 @@ const optionNames: Names<TransactOptions> = {
 const NO_OPTIONS = {}
 const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
-/** The largest part of its remaining time that a call spends in its pause. */
+/** The largest fraction of its remaining timeout that a transaction spends waiting for its turn on a contended key. */
 const PAUSE_SHARE_MAX = 1 / 4
 
 /** The transaction whose function is running in the current async context. It is used to detect nesting. */
@@ -80,7 +80,7 @@ export class Transactions {
   readonly #commitBatcher: CommitBatcher
   readonly #reusedKeys: ReusedKeys
   #openCount = 0
-  /** Monotonic counters. */
+  /** How many transactions have finished, and how many times their functions have run, including retries. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
 
   /** `currentCall` returns an object that identifies the request that is being handled. */
@@ -122,7 +122,8 @@ export class Transactions {
       readPolicy: this.#readPolicy,
       commitBatcher: this.#commitBatcher,
     })
-    // A stored result is never staged: the caller must learn now whether another call has used the idempotency key.
+    // Writes in an application's SQL transaction may be deferred until it commits (staged), but not with an idempotency
+    // key: the caller must learn now whether another call has used that key.
     const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
     this.#openCount++
     let ticket: Ticket | undefined
@@ -134,14 +135,16 @@ export class Transactions {
           return earlier.result as Result
         }
         const { consistency } = this.#readPolicy
-        // Nothing is batched after a recent conflict: a conflict costs every transaction in its batch a round trip.
+        // Batch with concurrent transactions, except after a recent conflict (when reads are `strong`), because one
+        // conflict costs every transaction in its batch an extra round trip.
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
         const batcher = canBatch ? this.#readBatcher : undefined
         const attempt = new Attempt(
           { store, options: () => run.callOptions(), consistency, batcher },
           mayBeStaged,
         )
-        // An SQL transaction keeps the store's lock after a conflict, so it must never wait for others that need it.
+        // A call inside an SQL transaction never waits in the conflict queue. It keeps the store's write lock after a
+        // conflict, and the transactions ahead of it need that lock, so it would deadlock.
         const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(attempt, () => skipsQueue || !this.#mustWait(attempt))
         if (done !== undefined) {
@@ -150,7 +153,8 @@ export class Transactions {
         }
         if (skipsQueue) await run.backOff()
         else {
-          // The pause comes before the ticket, which would also hold up transactions that only share a read.
+          // Wait for other processes' turn on contended keys before joining the conflict queue. A place in that queue
+          // would also hold up, during the wait, local transactions that only read one of the same keys.
           await run.pause(attempt)
           await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
           run.isFirstInProcess = true
@@ -168,7 +172,10 @@ export class Transactions {
     }
   }
 
-  /** Whether a new transaction must let others go first, in this process or in another one. */
+  /**
+   * Whether a new transaction must wait before it commits: a local transaction that had a conflict has priority on its
+   * keys, or it is another process's turn on a contended key.
+   */
   #mustWait(attempt: Attempt): boolean {
     if (!this.#conflicts.isEmpty && this.#conflicts.isReserved(attempt.keys)) return true
     return !this.#pacer.isIdle && this.#pacer.remainingMs(attempt.updates.keys()) > 0
@@ -218,9 +225,9 @@ class TransactionCall<Result> {
   /** Rejects the pending call of `within`. */
   #rejectPending: (reason: DureError) => void = () => {}
   #attemptStartMs: number
-  /** For each key that this call updates, how many attempts lost it to another process. */
+  /** For each key that this call updates, how many attempts failed because another process had written it. */
   #conflicts: Map<string, number> | undefined
-  /** Whether the last attempt added to `#conflicts`. */
+  /** Whether the last attempt failed because another process had written a key that it updates. */
   #hasLostKey = false
   /** Whether the call is at the head of the conflict queue, so that its conflicts come from other processes. */
   isFirstInProcess = false
@@ -253,7 +260,8 @@ class TransactionCall<Result> {
   /** Waits before the next attempt, after a conflict with another process. */
   backOff(): Promise<void> {
     const { runtime } = this.#context
-    // Contenders for a key pause after their commits. If the loser also backed off exponentially, it would starve.
+    // After a conflict on a key that this call updates, the delay does not grow with each attempt. The winning
+    // processes already pause after their commits, and a loser that backed off exponentially would starve.
     const draw = runtime.random.next()
     const delayMs = this.#hasLostKey
       ? backoffMs({ ...CONFLICT_BACKOFF, firstMs: Math.max(this.#attemptMs, 1) }, 0, draw)
@@ -261,7 +269,10 @@ class TransactionCall<Result> {
     return sleep(backoffTimers(runtime), delayMs, this.#request.call.signal)
   }
 
-  /** Leaves the contended keys that the attempt updates to other processes, for a part of the remaining time at most. */
+  /**
+   * Waits while it is other processes' turn on the contended keys that the attempt updates. The wait is limited to a
+   * fraction of the call's remaining time.
+   */
   async pause(attempt: Attempt): Promise<void> {
     const { runtime } = this.#context
     const { pacer, call } = this.#request
@@ -294,8 +305,8 @@ class TransactionCall<Result> {
     if ('error' in outcome) {
       // The function may have thrown because its reads were inconsistent. In that case it is retried.
       if (!(await this.#validateReads(attempt))) return undefined
-      // It may also have seen this transaction's own writes, committed by another call with the same idempotency key or
-      // by a commit that got no response.
+      // The function may also have thrown because it saw this transaction's own writes, already committed by another
+      // call with the same idempotency key or by a commit that got no response. Then return the stored result.
       const earlier = await storedResult?.read(this.#context.store, this.callOptions())
       if (earlier !== undefined) return earlier as { readonly result: Result }
       throw outcome.error
@@ -348,7 +359,8 @@ class TransactionCall<Result> {
     try {
       changes = await attempt.changes(claims)
     } catch (error) {
-      // The invalid value may have been computed from inconsistent reads.
+      // Building the commit failed, for example on an invalid value. Report that only if the reads were consistent;
+      // otherwise the value may come from inconsistent reads, so retry.
       if (await this.#validateReads(attempt)) throw error
       return undefined
     }
@@ -373,7 +385,8 @@ class TransactionCall<Result> {
       if (!(error instanceof DureError) || error.outcome === 'failed') throw error
       this.isOutcomeUnknown = true
       if (storedResult === undefined) throw error
-      // The next attempt learns the outcome from the row of the idempotency key.
+      // The commit's outcome is unknown, so retry. The next attempt first reads the result stored under the idempotency
+      // key, which exists only if the commit applied.
       return undefined
     }
     if (response.committed) {
@@ -420,7 +433,8 @@ class TransactionCall<Result> {
     const { store } = this.#context
     const { storedResult, commitBatcher } = this.#request
     const names = attempt.batchKeys
-    // Claims need no batch key: only confirmations write their rows, and those are never batched.
+    // `names` lists the keys on which commits in one batch could conflict. Claim rows can be left out: only
+    // `tx.confirm` writes them, and a transaction that uses it is never batched.
     if (storedResult !== undefined) names?.push(text(storedResult.comparison.key))
     const isBatchable = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
     if (names !== undefined && comparisons.every(isBatchable) && operations.every(isBatchable)) {

@@ -3,7 +3,8 @@ import type { Claim } from '../core/claim/claim.ts'
 import type { Entry, Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
 
-// Each participant declares its own method of this interface, beside its class: `add` (queue), `publish` (topic) and `start` (saga).
+// More methods are added to this interface in other files, next to the class that they take: `add` (queue), `publish`
+// (topic) and `start` (saga).
 /**
  * The argument of a transaction's function. Reads see the store and the earlier writes of this transaction. Writes are buffered, and commit
  * atomically after the function returns. A read may be stale: the commit detects that, and the function runs again.

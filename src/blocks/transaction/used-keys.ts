@@ -11,9 +11,9 @@ export class UsedKey {
   readonly name: string
   /** The encoded key, as it is stored. */
   readonly key: Uint8Array
-  /** Undefined until the key is requested from the store. */
+  /** Resolves when the key's value has been read. Undefined until the key is requested from the store. */
   fetched: Promise<void> | undefined
-  /** Undefined until the store has responded. */
+  /** The value and version that were read. Undefined until the store has responded. */
   stored: Stored | undefined
   isWritten = false
   /** The value to write, or undefined for a deletion. */
@@ -34,7 +34,8 @@ const LINEAR_SEARCH_MAX = 8
 export class UsedKeys {
   readonly #all: UsedKey[] = []
   /**
-   * Indexes the keys after the first `LINEAR_SEARCH_MAX`. Ids are unambiguous because keyspace names have no spaces.
+   * The keys beyond the first `LINEAR_SEARCH_MAX`, by keyspace name and key joined with a space. That is unambiguous
+   * because keyspace names contain no spaces.
    */
   #others: Map<string, UsedKey> | undefined
 

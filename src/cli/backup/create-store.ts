@@ -33,8 +33,8 @@ import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
 import { layoutOf } from '../cluster/layout.ts'
 
 /**
- * After these errors the partial tables are removed even with `resume`: either another attempt could not use them, or
- * the disk is full and needs the space.
+ * The error codes after which a partly written target is deleted even with the `resume` option: either another attempt
+ * could not use it, or the disk is full and needs the space.
  */
 const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed', 'disk'])
 
@@ -42,12 +42,15 @@ const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed
 export type StoreShape = 'embedded' | { readonly nodes: number; readonly basePort: number | undefined }
 
 export interface CreateOptions {
-  /** Must be empty or not exist. With `resume`, it may hold an unfinished attempt. */
+  /**
+   * The directory to create the store in. It must be empty or not exist; with `resume`, it may hold an unfinished
+   * attempt.
+   */
   readonly into: string
   readonly shape: StoreShape
   readonly purpose: Purpose
   readonly header: BackupHeader
-  /** The rows of the backup. Called once for each distinct set of tables. */
+  /** Yields the rows of the backup for a node. Nodes that hold the same Raft groups share one call. */
   readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
   readonly lacksExpiryIndex?: boolean
   readonly signal: AbortSignal
@@ -58,7 +61,7 @@ export interface CreateOptions {
     /** Called for each row that an earlier attempt has already written, and that is therefore skipped. */
     readonly onKept: (row: Row) => void
   }
-  /** Checks the closed tables of a node. */
+  /** Verifies a node's storage tables after they have been written and closed. */
   readonly verify?: (node: RestoreTarget, tables: string, abort: (error: Error) => void) => Promise<void>
   /** Runs as the last step before the directory becomes usable. */
   readonly beforeFinish?: () => Promise<void>
@@ -89,7 +92,8 @@ export async function createStore(options: CreateOptions): Promise<CreatedStore>
   // removes everything in it.
   if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
-  // An error on the table's thread has no caller to reject, so clean up and let the process exit.
+  // Handles an error on the storage engine's background thread. No caller is waiting there who could get a rejection,
+  // so this cleans up and lets the process exit.
   const abort = (error: Error): void => {
     cleanUp(into, isNew)
     options.onDiskFailure(error)
@@ -111,14 +115,15 @@ async function create(options: CreateOptions, abort: (error: Error) => void): Pr
   const targets = ids.map((node): RestoreTarget => ({ header, clusterId, nodes: ids, node }))
   const tablesOf = (id: NodeId): string => join(staging, `tables-${id}`)
   options.resume?.prepare(staging, targets)
-  /** For each set of groups, the directory in which its tables were first created. */
+  /** For each set of Raft groups, the directory of the first node for which their storage tables were written. */
   const made = new Map<string, string>()
   let paused: Paused | undefined
   for (const target of targets) {
     signal.throwIfAborted()
     const directory = tablesOf(target.node)
     const same = made.get(tablesKey(target))
-    // Tables do not record their node, so nodes with the same groups can share a copy.
+    // Storage tables do not record which node owns them, so a node that holds the same Raft groups as an earlier node
+    // gets a copy of that node's files.
     if (same !== undefined) await copyTables(same, directory)
     else
       paused = await seedTables(
@@ -168,10 +173,10 @@ async function makeNode(
 }
 
 async function copyTables(from: string, to: string): Promise<void> {
-  // An interrupted attempt may have left part of a file.
+  // Remove the destination first, because an interrupted attempt may have left a partly copied file.
   rmSync(to, { recursive: true, force: true })
-  // Uses copy-on-write where the file system supports it. LMDB's lock file is specific to the processes that have it
-  // open.
+  // Copy the tables, with copy-on-write where the file system supports it. Skip LMDB's lock file, which is specific to
+  // the processes that have the database open.
   await cp(from, to, {
     recursive: true,
     mode: constants.COPYFILE_FICLONE,
@@ -182,7 +187,10 @@ async function copyTables(from: string, to: string): Promise<void> {
   syncName(dirname(to))
 }
 
-/** Errors: `invalid` if the directory is not empty, `data-directory` if an earlier restore did not finish. */
+/**
+ * Checks that the target directory is empty. Throws `invalid` if it is not, and `data-directory` if it holds an
+ * unfinished restore.
+ */
 export function requireEmpty(into: string, purpose: Purpose): void {
   let names: string[]
   try {
@@ -229,7 +237,10 @@ function finish(staging: string, into: string): void {
   syncName(into)
 }
 
-/** Safe to delete everything: the directory was empty when the restore started. */
+/**
+ * Removes everything that a failed restore has written. Deleting the whole content is safe, because the directory was
+ * empty when the restore started.
+ */
 function cleanUp(into: string, isNew: boolean): void {
   if (isNew) return rmSync(into, { recursive: true, force: true })
   for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })

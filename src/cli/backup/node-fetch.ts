@@ -9,7 +9,8 @@ export type NodeFetch = (http: string, path: string, signal: AbortSignal) => Pro
 
 /** Uses HTTPS if `tls` is given, and authenticates as the user of `token`. */
 export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
-  // The error of `fetch` for a malformed header would quote the token.
+  // Reject a malformed token here. Otherwise `fetch` could throw an invalid-header error that contains the secret
+  // token.
   if (token !== undefined && userOfToken(token) === undefined)
     throw new DureError(
       'invalid',

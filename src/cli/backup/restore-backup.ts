@@ -3,7 +3,7 @@ import { type CreatedStore, type CreateOptions, createStore, requireEmpty } from
 
 export interface RestoreOptions extends Pick<CreateOptions, 'into' | 'shape' | 'signal' | 'onDiskFailure'> {
   readonly file: string
-  /** The passphrase of a sealed backup. */
+  /** The passphrase of an encrypted backup. */
   readonly passphrase?: string | undefined
   readonly onVerified: (found: BackupSummary) => void
 }

@@ -24,7 +24,10 @@ const consistencyTexts: Readonly<Record<BackedUpKeyspace['consistency'], string>
 const columns = (...titles: readonly string[]): Column[] =>
   titles.map((title) => ({ title, align: title === 'KEYS' || title === 'COUNT' ? 'right' : 'left' }))
 
-/** The tables of keyspaces and blocks, each between blank lines. Empty for a backup that has neither. */
+/**
+ * Renders two tables, of the backup's keyspaces and of its building blocks (such as queues and topics), each between
+ * blank lines. Returns an empty string if the backup has neither.
+ */
 export function contentsText({ keyspaces, keyspaceCount, blocks }: BackupContents, style: Style): string {
   // If the table cannot show all keyspaces, prefer incomplete ones, then those that were created with settings.
   const rank = ({ consistency, kind }: BackedUpKeyspace): number =>

@@ -11,7 +11,10 @@ export interface Resumable {
   readonly resume: string
 }
 
-/** Lists what the restore has paused in the store that `flag` and `into` select. */
+/**
+ * Lists the background work that a restore has paused (links to other clusters, the outbox relay, two-phase
+ * transactions), each with the command that resumes it. `flag` and `into` select the store in those commands.
+ */
 export function resumables(
   { links, outbox, twoPhase }: Paused,
   into: string,

@@ -62,7 +62,7 @@ async function* download(
 ): AsyncGenerator<Uint8Array> {
   const silence = new AbortController()
   const given = AbortSignal.any([signal, silence.signal])
-  // Slightly longer than the node's own timeout, because its error is more informative than ours.
+  // Wait a second longer than the node's own timeout, so that the user gets the node's more informative error.
   const timer = setTimeout(() => silence.abort(), timeoutMs + 1_000)
   try {
     const path = `/v1/backup?timeout_ms=${Math.min(timeoutMs, 60_000)}`

@@ -56,7 +56,10 @@ function hostsIn(path: string): string[] {
     .filter((host) => !LOOPBACK.includes(host))
 }
 
-/** Rejects the names of nodes and `client`, because a certificate with such a name has full access. */
+/**
+ * Validates the user name for a certificate. It rejects `client` and node names, because a certificate with such a name
+ * has full access.
+ */
 function checkUser(name: string): void {
   if (isResourceName(name) && name !== AUTHORITY && name !== 'client' && nodeOfName(name) === undefined)
     return

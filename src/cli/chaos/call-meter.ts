@@ -67,7 +67,7 @@ export class CallMeter {
       await response.body?.cancel()
       isHealthy = response.status < 500
     } catch {
-      // Recorded as a failed call, which is what a real caller would see.
+      // The error is only recorded as a failed call below, which is what a real caller would see.
     }
     const calls = this.#calls.get(service)!
     calls.push({ atMs, tookMs: performance.now() - atMs, isWell: isHealthy })

@@ -17,7 +17,10 @@ import { type FaultReport, isPassed, Monkey } from './monkey.ts'
 import { describeFault, renderFaultReport } from './render-fault-report.ts'
 
 const FAULT_MS = 10_000
-/** By default, a run lasts for `FOR_MS` or for `FOR_INTERVALS` intervals, whichever is longer. */
+/**
+ * The default duration of a chaos run: `FOR_MS`, or `FOR_INTERVALS` times the interval between faults if that is
+ * longer.
+ */
 const FOR_MS = 600_000
 const FOR_INTERVALS = 20
 

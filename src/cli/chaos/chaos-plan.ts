@@ -1,12 +1,12 @@
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { ServiceFault } from './fault-rows.ts'
 
-/** Calls are measured for this long before the first fault, and after each. */
+/** How long calls to a service are measured without a fault: before the first fault, and after each recovery. */
 export const CALM_MS = 1_000
 
 export interface ChaosPlan {
   readonly services: readonly string[]
-  /** Time between ticks. After a fault, it counts from the recovery. */
+  /** The time between two chances of a fault (ticks). After a fault, it counts from the recovery. */
   readonly intervalMs: number
   /** The chance of a fault at each tick. */
   readonly probability: number
@@ -20,10 +20,10 @@ export interface ChaosPlan {
 }
 
 export interface PlannedFault {
-  /** The time since the start of the run, not counting the time that earlier faults took. */
+  /** When to inject the fault: the time since the start of the run, not counting the time that earlier faults took. */
   readonly afterMs: number
   readonly fault: ServiceFault
-  /** Selects the victim: a position in the list of processes, in [0, 1). */
+  /** A random number in [0, 1) that selects the process to hit, as a fraction of the list of processes. */
   readonly place: number
 }
 

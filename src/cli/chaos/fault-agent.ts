@@ -9,7 +9,7 @@ import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey 
 
 const REGISTRATION_TTL_MS = 10_000
 const REGISTER_INTERVAL_MS = 3_000
-/** How long a slowed program runs between two SIGSTOPs. */
+/** How long a program runs between two pauses (SIGSTOP) during a `slow` fault. */
 const RUN_MS = 20
 
 /**
@@ -42,7 +42,7 @@ export class FaultAgent implements AsyncDisposable {
     this.#ended = Promise.all([this.#keepRegistered(), this.#watchFaults()])
   }
 
-  /** Set when the program starts, and set to undefined when it exits. */
+  /** The program's process, into which faults are injected. It is undefined while the program is not running. */
   set child(child: ChildProcess | undefined) {
     this.#child = child
     if (child !== undefined) this.#starts++

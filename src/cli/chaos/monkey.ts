@@ -13,7 +13,10 @@ const POLL_MS = 100
 /** TTL of a fault request, so that one that was not picked up in time cannot take effect later. */
 const FAULT_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
-/** Limits the wait for circuit breakers to close: a caller that has stopped calling never closes its breaker. */
+/**
+ * The longest wait for callers' circuit breakers to close after a fault. A limit is needed because a caller that has
+ * stopped calling never closes its breaker.
+ */
 const CLOSING_MS_MAX = 20_000
 const BEFORE_MS_MAX = 10_000
 
@@ -32,7 +35,7 @@ export interface FaultReport {
     readonly during?: CallStatistics
     readonly after?: CallStatistics
   }
-  /** Undefined when the plan has no check. */
+  /** The result of the user's `--check` command after the fault. Undefined if there is no such command. */
   readonly checked: Checked | undefined
 }
 
@@ -78,7 +81,8 @@ export class Monkey {
         const beganMs = performance.now()
         const report = await this.#inject(planned, meter, signal)
         if (report !== undefined) yield report
-        // More faults would hide the cause, and could take down the last instances.
+        // Stop at the first fault that the service fails. More faults would hide the cause, and could take down the
+        // last instances.
         if (report !== undefined && !isPassed(report)) return
         faultsMs += performance.now() - beganMs
       }
@@ -122,7 +126,7 @@ export class Monkey {
     ]
     const { check } = this.#plan
     const checked = check === undefined || signal.aborted ? undefined : await runCheck(check, signal)
-    // An interrupted observation says nothing about the service.
+    // Return no report if the run was interrupted, because the measurements are incomplete.
     if (signal.aborted) return undefined
     const breakers = this.#breakers.map(({ change, atMs }) => ({ ...change, afterMs: atMs - beganMs }))
     return {
@@ -141,7 +145,8 @@ export class Monkey {
     const victim = (await this.victims()).find((each) => each.id === id)
     const instances = await this.#dure.service(service).instances()
     if (victim?.isRunning !== true || instances.length < count) return false
-    // The old process keeps responding until the kill reaches it.
+    // After a `kill`, wait until the program has been restarted: the old process keeps responding until the signal
+    // reaches it.
     if (fault.kind === 'kill' && victim.starts === starts) return false
     const responses = await Promise.all(instances.map(({ url }) => isResponding(url, signal)))
     return responses.every((isHealthy) => isHealthy)
@@ -154,7 +159,7 @@ export class Monkey {
   async #untilBreakersClose(service: string, signal: AbortSignal): Promise<void> {
     const untilMs = performance.now() + CLOSING_MS_MAX
     while (!signal.aborted && performance.now() < untilMs) {
-      // A standalone resilience policy has no URL and may call any service, so its breaker counts too.
+      // Also wait for the breakers of `guard` functions. They have no URL, so they may be calling this service.
       const changes = this.#breakers
         .map(({ change }) => change)
         .filter((each) => each.service === service || each.url === undefined)

@@ -28,7 +28,7 @@ export async function runCheck(command: string, interrupted: AbortSignal): Promi
     try {
       if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL')
     } catch {
-      // The process has already exited.
+      // Killing the check failed because it has already exited, which is fine.
     }
     return { isValid: false, said: late.aborted ? 'the check did not end in 2 minutes' : String(error) }
   }

@@ -118,7 +118,10 @@ const levelsHelp = (): string => {
   ].join('\n\n')
 }
 
-/** Omits long lists of choices, which the help prints in their own sections. */
+/**
+ * Formats the help text of an option. Long lists of choices are left out, because the help prints them in their own
+ * sections.
+ */
 function optionDescription({ description, argChoices, defaultValue }: Option): string {
   if (argChoices !== undefined && argChoices.length === 2) return `${description} (${argChoices.join(', ')})`
   return defaultValue === undefined ? description : `${description} (default: ${defaultValue})`
@@ -127,7 +130,7 @@ function optionDescription({ description, argChoices, defaultValue }: Option): s
 /** A parser that bypasses Commander's validation: the checker rejects an unknown name and lists the known ones. */
 const asItIs = (text: string): string => text
 
-/** Only `--json` and `--consistency` of the global options apply to this command. */
+/** Merges the global options that apply to `dure check` into its own: only `--json` and `--consistency`. */
 function withGlobals(own: CheckOptions, command: Command): CheckOptions {
   const program = command.parent!
   const { json, consistency } = program.opts<GlobalOptions>()

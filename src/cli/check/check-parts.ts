@@ -24,15 +24,19 @@ type AnyPart = Part<unknown, unknown>
  * than it saves.
  */
 const ALONE_MS = 1_000
-/** Step budget of the first attempt at a part. Each further attempt gets `TURN_GROWTH` times as many steps. */
+/**
+ * The number of search steps allowed in the first attempt to check one independent part of a history. Each further
+ * attempt gets `TURN_GROWTH` times as many.
+ */
 const FIRST_STEPS = 20_000
 const TURN_GROWTH = 16
-/** Operations per batch, so that small parts are not sent to threads one by one. */
+/** How many operations of a history are sent to a thread in one batch, so that small parts are not sent one by one. */
 const OPERATIONS_AT_ONCE = 2_000
 
 /**
- * Like `checkLinearizable`, with the parts of the history spread over threads. Each part gets a small step budget
- * first, so that a hard, valid part cannot delay finding an easy, invalid one.
+ * Checks a history for linearizability like `checkLinearizable`, with its independent parts spread over threads. Each
+ * part first gets only a few search steps, so that a valid part that is slow to check cannot delay finding an invalid
+ * one that is quick to check.
  */
 export async function checkLinearizableOnThreads(
   history: RecordedHistory,
@@ -47,7 +51,10 @@ export async function checkLinearizableOnThreads(
   return combineParts(results)
 }
 
-/** Checks parts on the calling thread, each with the initial step budget, until `aloneMs` has passed. */
+/**
+ * Checks independent parts of the history on the calling thread, each with the initial limit of search steps, until
+ * `aloneMs` has passed.
+ */
 function beginAlone(
   parts: readonly AnyPart[],
   model: AnyLibraryModel,
@@ -74,7 +81,7 @@ function beginAlone(
   }
 }
 
-/** Undecided parts, and the step budget of each. */
+/** The parts of the history that have no verdict yet, and the number of search steps allowed for each. */
 type OpenParts = Pick<PartsJob, 'parts' | 'steps'>
 
 function inBatches(parts: readonly AnyPart[]): AnyPart[][] {

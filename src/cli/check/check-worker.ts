@@ -56,7 +56,10 @@ async function check({ input, format, request, limits, threads }: CheckJob): Pro
 const isOfSessions = ({ format, request: { model = 'isolation' } }: CheckJob): boolean =>
   format === 'isolation' && model === 'isolation'
 
-/** Checks the `isolation` format, which large histories use, without creating events for each transaction. */
+/**
+ * Checks a history in the `isolation` file format directly. Such histories are large, so it skips the usual conversion
+ * of each transaction into events.
+ */
 function checkSessions({ input: { source, chunks }, request, limits }: CheckJob): Checked {
   const { name: model, consistency } = nameCheck(request, { origin: 'isolation' })
   const history = readIsolationHistory(chunks ?? readChunks(source))

@@ -16,12 +16,12 @@ export interface HistoryRead {
 export interface CheckedHistory {
   /** The file name as the user gave it. */
   readonly source: string
-  /** Undefined if memory ran out before the history was read. */
+  /** A description of the history that was read. Undefined if memory ran out before reading finished. */
   readonly history: HistoryRead | undefined
   readonly model: string | undefined
-  /** Undefined for checks without levels. */
+  /** The consistency level that was checked. Undefined if the model has no levels. */
   readonly consistency: string | undefined
   readonly result: CheckResult
-  /** Includes the time to read the history. */
+  /** The duration of the check, including the time to read the history. */
   readonly tookMs: number
 }

@@ -11,7 +11,7 @@ export interface HistoryInput {
    * file, which the checker thread reads itself.
    */
   readonly chunks: readonly Uint8Array<ArrayBuffer>[] | undefined
-  /** 0 if unknown, as for a shell pipe such as `<(zcat …)`. */
+  /** The size of the input. It is 0 if unknown, as for a shell pipe such as `<(zcat …)`. */
   readonly sizeBytes: number
 }
 

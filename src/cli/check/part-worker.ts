@@ -6,7 +6,7 @@ import { modelNamed } from '../../proof/verify/linearizability/models/models.ts'
 import type { Part } from '../../proof/verify/linearizability/split-history.ts'
 import type { CheckLimits } from './check-job.ts'
 
-/** The `workerData` of a thread that checks parts. */
+/** The `workerData` of a thread that checks independent parts of a history: the model and the resource limits. */
 export interface ModelForParts extends CheckLimits {
   readonly name: string
   readonly options: ModelOptions
@@ -15,7 +15,7 @@ export interface ModelForParts extends CheckLimits {
 export interface PartsJob {
   readonly job: number
   readonly parts: readonly Part<unknown, unknown>[]
-  /** The step budget of each part. */
+  /** The maximum number of search steps for checking each part of the history. */
   readonly steps: number
 }
 

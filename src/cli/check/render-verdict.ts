@@ -51,7 +51,10 @@ export function renderVerdict(checked: CheckedHistory, { style, columns }: Verdi
   return `${lines.join('\n')}\n`
 }
 
-/** Prefers the first anomaly of each kind to the second of any kind, and keeps the original order. */
+/**
+ * Selects the anomalies to show in full. It prefers the first anomaly of each kind to the second of any kind, and keeps
+ * the original order.
+ */
 function mostRelevant(anomalies: readonly Anomaly[]): readonly Anomaly[] {
   const first = new Map(anomalies.toReversed().map((anomaly) => [anomaly.name, anomaly]))
   const isFirst = (anomaly: Anomaly): boolean => first.get(anomaly.name) === anomaly

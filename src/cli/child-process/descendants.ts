@@ -27,7 +27,7 @@ export class Descendants {
       try {
         process.kill(pid, signal)
       } catch {
-        // The process has just exited, or belongs to another user.
+        // The signal could not be sent, because the process has just exited or belongs to another user. Skip it.
       }
     }
   }

@@ -51,7 +51,8 @@ export async function runProgram(
       child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal!]))
     })
   } finally {
-    // A shell exits on SIGTERM, but the command that it was running would continue without the lock.
+    // Terminate the program's descendants too. A shell exits on SIGTERM, but the command that it was running would
+    // otherwise continue after Dure has released the lock under which it runs.
     family?.kill('SIGTERM')
     while (!isKilled && family?.living().size) await delay(POLL_MS)
     clearTimeout(kill)

@@ -10,15 +10,15 @@ import { decodeIdentity } from '../../cluster/storage/identity/identity.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Errors: `data-directory` if the directory holds both an embedded store and a local cluster. */
+/** Throws a `data-directory` error if the directory holds both an embedded store and a local cluster. */
 export function requireOneStore(directory: string): void {
   if (existsSync(join(directory, IDENTITY_NAME)) && holdsLocalCluster(readdirSync(directory)))
     throw new DureError('data-directory', bothKinds(directory))
 }
 
 /**
- * Errors: `data-directory` if the directory belongs to an embedded store or a single node, whose data a new cluster
- * would ignore.
+ * Throws a `data-directory` error if the directory belongs to an embedded store or a single node, because a new cluster
+ * in it would ignore that data.
  */
 export function requireClusterDirectory(directory: string): void {
   const path = join(directory, IDENTITY_NAME)

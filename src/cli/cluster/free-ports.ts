@@ -2,7 +2,7 @@ import { createServer } from 'node:net'
 import { DureError } from '../../foundation/errors.ts'
 import type { NodeAddress } from './layout.ts'
 
-/** Errors: `unavailable`, listing every port that is in use. */
+/** Checks that the nodes' ports are free. Otherwise throws an `unavailable` error that lists every port in use. */
 export async function requireFreePorts(nodes: readonly NodeAddress[]): Promise<void> {
   const wanted = nodes.flatMap(({ node, http, peer }) => [
     { what: `HTTP of node ${node}`, address: http },

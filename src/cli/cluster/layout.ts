@@ -18,12 +18,15 @@ export interface NodeAddress {
 
 const LOOPBACK = '127.0.0.1'
 export const NODES_MAX = 9
-/** Node ids are never reused, so they exceed `NODES_MAX` in a cluster that replaces nodes. */
+/**
+ * The highest node id in a local cluster. It is larger than `NODES_MAX`, the limit on cluster size, because ids are not
+ * reused when nodes are replaced.
+ */
 export const NODE_NUMBER_MAX = 99
 
 /**
- * By default, HTTP ports start at 8080 and peer ports at 7001. With a base port, they start at it and at `basePort +
- * 101`.
+ * Computes the ports of a local cluster. By default, HTTP ports start at 8080 and peer ports at 7001. With `basePort`,
+ * HTTP ports start at `basePort` and peer ports at `basePort + 101`.
  */
 export function layoutOf(nodes: number, basePort: number | undefined): Layout {
   return basePort === undefined

@@ -45,7 +45,10 @@ export class NodeHttp {
     return (await this.#call('GET', '/v1/service-graph')) as ServiceGraphJson
   }
 
-  /** `absent` is the HTTP status for which undefined is returned. */
+  /**
+   * Sends a request to the node's HTTP API. Returns undefined instead of throwing if the response has the status
+   * `absent`.
+   */
   async #call(method: string, path: string, body?: unknown, absent?: number): Promise<unknown> {
     const url = `http://${this.#address}${path}`
     let response: Response

@@ -70,7 +70,10 @@ export const overviewColumns: readonly Column[] = [
 const newestStatus = (nodes: readonly NodeOverview[]): NodeStatus | undefined =>
   nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]
 
-/** Uses the status of the most up-to-date node, because a node that was just added does not know its role yet. */
+/**
+ * Returns the ids of the learners (non-voting members). It asks the most up-to-date node's status, because a node that
+ * was just added does not know its own role yet.
+ */
 export function learnersOf(nodes: readonly NodeOverview[]): ReadonlySet<number> {
   const learners = newestStatus(nodes)?.members.filter(({ role }) => role === 'learner') ?? []
   return new Set(learners.map(({ node_id }) => node_id))
@@ -104,7 +107,7 @@ export function overviewRow(
   ]
 }
 
-/** Problems that the table has no column for, one line each. */
+/** Describes the problems that the status table has no column for, one line each. */
 export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   const notices: Cell[] = nodes.flatMap(({ node, process, reason }) =>
     process === 'dead' && reason !== null ? [{ text: `node ${node} died: ${reason}`, tone: 'bad' }] : [],

@@ -201,8 +201,8 @@ async function confirm(
 }
 
 /**
- * Returns the nodes with the most complete first. Unreadable ones are skipped with a warning; if none is readable,
- * this throws.
+ * Inspects the data directories of the nodes, and returns them with the most complete data first. Unreadable ones are
+ * skipped with a warning; it throws if none is readable.
  */
 async function nodeDirectories(
   context: CommandContext,
@@ -256,6 +256,6 @@ async function lockStopped(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** A unique id that still resembles the old one and fits the length limit. */
+/** Creates the id of the recovered cluster. It is unique, still resembles the old id, and fits the length limit. */
 const renamed = (clusterId: string): string =>
   `${clusterId.replace(/-recovered-[0-9a-f]{8}$/, '').slice(0, 45)}-recovered-${randomBytes(4).toString('hex')}`

@@ -4,7 +4,10 @@ import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 
-/** One row for each keyspace that is not stored in the main log, and one column for each node. */
+/**
+ * Renders a table of what each node holds of the keyspaces that are not stored in the main Raft log: one row per
+ * keyspace, and one column per node.
+ */
 export function renderHoldings(
   reports: readonly DirectoryReport[],
   style: CommandContext['styles']['stdout'],
@@ -31,7 +34,7 @@ function shareOf({ keyspaces, incompleteKeyspaces }: DirectoryReport, name: stri
   return share === 0 || share === 1 ? 'behind' : `${Math.floor(share * 100)}%`
 }
 
-/** `reports` must be ranked, best first. */
+/** Prints which node is the best one to recover the cluster from. `reports` must be sorted with the best first. */
 export function sayRecommendation(context: CommandContext, reports: readonly DirectoryReport[]): void {
   const best = reports[0]!
   const { stderr } = context.styles
@@ -53,7 +56,7 @@ export function sayRecommendation(context: CommandContext, reports: readonly Dir
   sayIncomplete(context, best, 'would be')
 }
 
-/** One line for each keyspace that lacks data after a recovery from this node. */
+/** Prints one line for each keyspace that lacks data after a recovery from this node. */
 export function sayIncomplete(
   context: CommandContext,
   { incompleteKeyspaces }: DirectoryReport,

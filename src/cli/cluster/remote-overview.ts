@@ -44,7 +44,7 @@ export async function observeRemoteNodes(
 
   const responses = new Map<number, NodeStatus | DureError>([[first.node_id, first]])
   let newest = first
-  // The first node may lag, and not know the latest members.
+  // Keep querying until no new members turn up, because the first node may lag and not know the latest ones.
   for (;;) {
     const unasked = newest.members.filter(({ node_id }) => !responses.has(node_id))
     if (unasked.length === 0) break
@@ -70,8 +70,8 @@ export async function observeRemoteNodes(
 }
 
 /**
- * The leader, if it can serve requests. A leader that is unreachable from here counts as long as a follower is
- * connected to it.
+ * Returns the leader if it can serve requests. A leader that this command cannot reach still counts, as long as a
+ * follower is connected to it.
  */
 export function servingLeader(nodes: readonly RemoteNode[]): { node: number; term: number } | undefined {
   const statuses = nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.term - a.term)

@@ -25,7 +25,7 @@ export function addRestartCommand(program: Command, context: CommandContext): vo
     .action((_own, command) => restart(context, command.optsWithGlobals()))
 }
 
-/** Restarts the leader last, so that leadership changes only once. */
+/** Restarts the nodes one at a time. The leader goes last, so that leadership changes only once. */
 async function restart(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { directory, nodes } = localCluster(options, 'restart')
   await untilHealthy(nodes, context)

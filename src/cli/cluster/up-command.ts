@@ -42,7 +42,10 @@ const LEADER_TIMEOUT_MS = 15_000
 /** The standard port of OTLP over HTTP. */
 const OTLP_PORT = 4_318
 const POLL_INTERVAL_MS = 50
-/** Offset of the dashboard's port: 8090 by default, and different for each base port. */
+/**
+ * The dashboard listens on the cluster's base port plus this offset (8090 by default), so that clusters with different
+ * base ports get different dashboard ports.
+ */
 const DASHBOARD_AFTER_BASE_PORT = 10
 
 export function addUpCommand(program: Command, context: CommandContext): void {
@@ -120,7 +123,7 @@ async function run(
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
     } catch (error) {
-      // The cluster keeps running without the dashboard.
+      // Only warn if the dashboard cannot start, because the cluster keeps running without it.
       say(context, stderr('warn', (error as Error).message))
     }
   }
@@ -281,7 +284,10 @@ async function showDashboard(context: CommandContext, url: string, { json }: Glo
   say(context, `open ${context.styles.stderr('strong', url)}`)
 }
 
-/** Node ids are never reused and determine the ports, so a new node may eventually need the dashboard's port. */
+/**
+ * Whether `port` is among the HTTP ports of the cluster's nodes. Node ids determine those ports and are never reused,
+ * so a new node may eventually need the dashboard's port.
+ */
 const isPortConflict = (file: ClusterFile, port: number): boolean =>
   port >= file.basePort && port <= file.basePort + Math.max(...membersOf(file))
 

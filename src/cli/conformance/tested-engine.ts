@@ -29,7 +29,10 @@ export interface TestedEngine {
   close(): Promise<void>
 }
 
-/** The password of `--username` comes from the environment, because other users can see a command line. */
+/**
+ * The environment variable that holds the password of `--username`. It is not a flag, because other users of the
+ * machine can see a command line.
+ */
 export const PASSWORD_VARIABLE = 'DURE_ETCD_PASSWORD'
 export const CASSANDRA_PASSWORD_VARIABLE = 'DURE_CASSANDRA_PASSWORD'
 

@@ -18,7 +18,8 @@ export function parseAddress(flag: string, text: string): StoreAddress {
   if (scheme === 'postgres' || scheme === 'postgresql')
     return { kind: 'postgres', url: text, name: withoutSecrets(text) }
   const name = redactArgument(text)
-  // A mistyped address must not become a directory.
+  // Recognize text that looks like a mistyped network address or connection string, so that it is rejected instead of
+  // being treated as a directory path.
   const isPath =
     text !== '' && !/^[\w.-]+:\d+(,|$)|^(postgres(ql)?|etcd|https?):|\b(host|dbname|password)=/.test(text)
   if (scheme === undefined && isPath) return { kind: 'directory', path: text, name }

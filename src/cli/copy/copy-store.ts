@@ -24,9 +24,9 @@ export interface CopyOptions {
  * Copies a store that is not being written.
  *
  * 1. Waits until no program is connected to the source.
- * 2. Surveys a snapshot, and lets the sink refuse what it cannot hold.
- * 3. Compares that snapshot with a later one, which is then written to the sink and read back.
- * 4. Compares it with a last snapshot. Only then can the target be opened.
+ * 2. Computes statistics and checksums of a snapshot, and lets the target (`sink`) refuse data that it cannot hold.
+ * 3. Checks that a later snapshot is equal, writes it to the target, and reads it back.
+ * 4. Checks that a final snapshot is still equal. Only then is the target marked as usable.
  *
  * Errors: `comparison-failed` if the source is in use; `invalid` if it has no rows; those of the source and the sink.
  */
@@ -47,8 +47,9 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     if (source.isLocked) return
     const earlier = snapshot
     snapshot = await idleSnapshot(source, options)
-    // On another engine, an unchanged commit counter proves that nothing was written. On a Dure cluster the rows must
-    // be compared: leaderless keyspaces have no counter, and the counter advances even while the cluster is idle.
+    // If the source is not a Dure cluster, an unchanged commit counter proves that nothing was written. On a Dure
+    // cluster the rows must be compared: leaderless keyspaces have no counter, and the counter advances even while the
+    // cluster is idle.
     if (snapshot.isConverted && snapshot.header.index === earlier.header.index) return
     const later = await surveyOf(snapshot, 'checking the source')
     const written = later.writtenSince(survey)
@@ -75,7 +76,10 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
   return { ...transferred, leftBehind: [...transferred.leftBehind, ...leftBehind] }
 }
 
-/** An idle worker writes nothing now, but would later run the same jobs as the workers of the target. */
+/**
+ * Takes a snapshot once no program is connected to the source, unless `allowConnected` is set. Even an idle worker
+ * counts: it writes nothing now, but would later run the same jobs as the workers of the target.
+ */
 async function idleSnapshot(source: Source, options: CopyOptions): Promise<Snapshot> {
   const deadlineMs = performance.now() + options.waitMs
   for (let isFirst = true; ; isFirst = false) {

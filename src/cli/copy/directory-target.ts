@@ -79,7 +79,10 @@ async function fill(
   return { verified: verified!, resumedRows, counter: position.index, paused, leftBehind: [] }
 }
 
-/** `Isolation` drops the registrations of service instances, including those with a TTL. */
+/**
+ * Whether a row is part of the checksum that verifies the copy. Registrations of service instances are not, because the
+ * copy drops them (see `Isolation`), including those with a TTL.
+ */
 const isVerified = (row: Row): boolean => isApplicationRow(row) && internalSpaceOf(row.key) !== '+service'
 
 async function readBack(

@@ -9,7 +9,7 @@ import type { Sink, Transfer, Transferred } from './sink.ts'
 import type { Survey } from './survey.ts'
 import type { PostgresTarget } from './target-options.ts'
 
-/** Internal spaces that mean something only to the nodes of a cluster. */
+/** The internal key prefixes whose rows are meaningful only to the nodes of a Dure cluster, and not in PostgreSQL. */
 const CLUSTER_SPACES: ReadonlySet<string | undefined> = new Set([
   ...['+user', '+first-user', '+once-of'],
   ...['+link', '+link-state', '+linked', '+tag'],
@@ -93,7 +93,8 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
   const groups = [header, ...(header.partitions ?? []), ...(header.keyspaces?.primary ?? [])]
   const counter = groups.reduce((highest, { index }) => Math.max(highest, index), 0) + RESTORED_INDEX_GAP
   const isolation = new Isolation(counter, purpose)
-  // The fingerprint of a restore includes the counter, because the rows that a restore adds use it as their version.
+  // An interrupted attempt is resumed only if this fingerprint matches. For a restore it includes the version counter,
+  // because the rows that a restore adds use the counter as their version.
   const resumedRows = await sink.begin(`${purpose === 'copy' ? 'copy' : counter} ${survey.fingerprint}`)
   const [written, found] = [new Checksum(), new Checksum()]
   for await (const rows of isolation.isolate(snapshot.chunks())) {
@@ -130,7 +131,8 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
 function addRecords(checksum: Checksum, records: readonly StoreRecord[]): void {
   for (const record of records) {
     if (record.kind === 'sequence') checksum.add(record.key, NOTHING, record.last)
-    // The remaining time changes, so only the presence of a TTL is compared.
+    // The checksum includes only whether a row has a TTL (as the sign of its version), because the remaining time
+    // changes.
     else checksum.add(record.key, record.value, record.ttlMs === undefined ? record.version : -record.version)
   }
 }

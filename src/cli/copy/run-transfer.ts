@@ -54,7 +54,10 @@ export async function runCopy(
   await report.summary('copied', from.name, transferred, { advice })
 }
 
-/** Restores a backup into PostgreSQL. This reuses the write phase of a copy, with a source that cannot change. */
+/**
+ * Restores a backup into PostgreSQL. It reuses the code that writes the target of `dure copy`, with the backup file as
+ * a source that cannot change.
+ */
 export async function runPostgresRestore(
   context: CommandContext,
   file: string,

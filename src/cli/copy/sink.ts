@@ -8,25 +8,29 @@ export interface Transfer {
   readonly survey: Survey
   readonly signal: AbortSignal
   readonly onProgress: (step: string, rows: number) => void
-  /** Runs after the verification. If it throws, the target stays marked as unfinished. */
+  /** Runs after the written rows have been verified. If it throws, the target stays marked as unfinished. */
   readonly beforeFinish: () => Promise<void>
 }
 
 export interface Transferred {
-  /** The rows that were read back, and their checksum. In a cluster, those of its first node. */
+  /**
+   * The count, size and checksum of the rows that were read back from the target; for a cluster, from its first node.
+   */
   readonly verified: { readonly rows: number; readonly sizeBytes: number; readonly sha256: string }
-  /** The rows that an interrupted attempt had already written. */
+  /** The number of rows that an interrupted attempt had already written. */
   readonly resumedRows: number
-  /** New versions and fencing tokens are larger than this. */
+  /** The target's version counter: all new versions and fencing tokens are larger than this. */
   readonly counter: number
   readonly paused: Paused
   /** Descriptions of the data that was not copied to the target. */
   readonly leftBehind: readonly string[]
 }
 
-/** A target that was empty when it was opened. */
+/** The store into which a copy or a restore writes. It was empty when it was opened. */
 export interface Sink {
-  /** Errors: `unsupported`, which names everything that the target cannot hold. */
+  /**
+   * Checks that the target can hold the source's data. Throws an `unsupported` error that names everything it cannot.
+   */
   check(survey: Survey): void
   /** Writes, verifies and completes the target. */
   fill(transfer: Transfer): Promise<Transferred>

@@ -27,13 +27,15 @@ import type { StoreAddress } from './addresses.ts'
 /** A consistent snapshot of a store, in the row format of a backup. */
 export interface Snapshot {
   readonly header: BackupHeader
-  /** Whether the rows come from another engine, and so lack the expiry index. */
+  /**
+   * Whether the rows were converted from another storage engine. They then lack Dure's index of rows by expiry time.
+   */
   readonly isConverted: boolean
   /** Descriptions of any evidence that programs are using the store. */
   readonly activity: readonly string[]
   /** Descriptions of the data in the store that these rows do not include. */
   readonly leftBehind: readonly string[]
-  /** Every call yields the same rows. */
+  /** Yields the rows of the snapshot in chunks. Every call yields the same rows. */
   chunks(): AsyncIterable<readonly Row[]>
 }
 
@@ -49,13 +51,13 @@ export interface SourceOptions {
   readonly fromSchema?: string
   readonly fromPrefix?: string
   readonly allowNested?: boolean
-  /** For PostgreSQL: see `openPostgresSource`. */
+  /** Whether a PostgreSQL source also yields rows whose TTL has passed; see `openPostgresSource`. */
   readonly includesExpired?: boolean
   readonly certificates?: string
   readonly timeoutMs: number
   readonly env: NodeJS.ProcessEnv
   readonly signal: AbortSignal
-  /** Reports the download of a backup. */
+  /** Reports how many bytes of the source's backup have been downloaded. */
   readonly onProgress: (sizeBytes: number) => void
 }
 
@@ -159,7 +161,7 @@ async function directorySource(directory: string, options: SourceOptions): Promi
   return { ...source, close: () => source.close().finally(() => store.close()) }
 }
 
-/** Closing this source leaves the store open. */
+/** Uses an open embedded store as the source of a copy. Closing the source leaves the store open. */
 export function embeddedSource(store: DirectoryStore, options: SourceOptions): Source {
   const file = new TemporaryBackup(options.signal)
   return {
@@ -213,7 +215,10 @@ function clusterSource(
   }
 }
 
-/** A snapshot is read several times, and a node limits how long it keeps one open. So it is saved to a file first. */
+/**
+ * Holds a snapshot of the source in a temporary backup file. A copy reads the snapshot several times, and a node limits
+ * how long it keeps one open.
+ */
 class TemporaryBackup {
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-copy-'))
   readonly #signal: AbortSignal

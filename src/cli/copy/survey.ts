@@ -36,7 +36,7 @@ export class Survey {
   readonly #newestExpiring = new Map<number, { readonly version: number; readonly keyspace: string }>()
   /** For each internal key space, the number of its rows in the first Raft group. */
   readonly spaces = new Map<string, number>()
-  /** The split, leaderless and primary keyspaces. */
+  /** The names of the keyspaces whose kind is `split`, `leaderless` or `primary`. */
   readonly distributedKeyspaces: string[] = []
   rows = 0
   idempotencyRecords = 0

@@ -27,7 +27,7 @@ export interface PostgresTarget {
   readonly name: string
   readonly url: string
   readonly schema: string
-  /** What the target cannot hold, and may be left out: `users`, `links` and `keyspace:NAME`. */
+  /** The data to leave out because the target cannot hold it: `users`, `links` and `keyspace:NAME`. */
   readonly omit: readonly string[]
 }
 
@@ -73,7 +73,7 @@ export function targetOf(flag: string, text: string, options: TargetOptions): Ta
   }
 }
 
-/** How to start using the target. */
+/** Returns the advice, printed after a copy or a restore, on how to start using the new store. */
 export function nextStep(target: Target): string {
   if (target.kind === 'postgres') {
     const schema = target.schema === 'dure' ? '' : `, schema: '${target.schema}'`

@@ -7,17 +7,20 @@ import { DureError } from '../../foundation/errors.ts'
 import { requireEmpty } from '../backup/create-store.ts'
 import type { DirectoryTarget } from './target-options.ts'
 
-// The files that `dure copy` keeps in `unfinished-restore`, beside the tables.
+// While `dure copy` writes a directory, its output is in the subdirectory `unfinished-restore`. This module manages the
+// bookkeeping files there that let an interrupted copy be resumed.
 
-/** The id of the copying process. Empty once that process has stopped copying. */
+/** The file that holds the id of the copying process. It is emptied once that process has stopped copying. */
 const OWNER_NAME = 'copy.pid'
-/** The `Layout` of the tables. */
+/**
+ * The file that records which Raft groups the written tables hold (a `Layout`), to decide whether they can be resumed.
+ */
 const LAYOUT_NAME = 'copy.json'
 
 interface Layout {
-  /** For each node, its `tablesKey` and its groups. */
+  /** The Raft groups that each node holds, with the node's `tablesKey`, as one string for comparison. */
   readonly groups: string
-  /** The log index of each of those groups. */
+  /** The Raft log index at which each group's data was copied. */
   readonly indexes: readonly number[]
 }
 
@@ -28,7 +31,10 @@ function ownerOf(target: DirectoryTarget): number | undefined {
   return existsSync(file) ? Number(readFileSync(file, 'utf8')) : undefined
 }
 
-/** Errors: those of `requireEmpty` unless the directory holds an unfinished copy; `invalid` if that copy is still running. */
+/**
+ * Checks that a copy may write to the target directory. It must be empty (see `requireEmpty` for the errors), or hold
+ * an unfinished copy whose process has ended. Throws `invalid` if that process is still running.
+ */
 export function requireAvailable(target: DirectoryTarget): void {
   const pid = ownerOf(target)
   if (pid === undefined) return requireEmpty(target.path, 'copy')
@@ -47,15 +53,16 @@ function isRunning(pid: number): boolean {
 }
 
 /**
- * Claims the directory. An earlier attempt's tables are kept if they have the same groups, and none is at a later
- * position, since the position of a table never goes back. Their rows need no check: `ResumingSeeder` corrects them.
+ * Marks the directory as being written by this process. The tables of an interrupted attempt are kept if they hold the
+ * same Raft groups and none is at a later log index than this attempt, because a table's index never goes back. Their
+ * rows need no check: `ResumingSeeder` corrects them.
  */
 export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): void {
   writeFileSync(join(staging, OWNER_NAME), String(process.pid), { flush: true })
   const file = join(staging, LAYOUT_NAME)
   const layout = layoutOf(nodes)
   const earlier: Layout | undefined = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
-  // An attempt that was killed in its last step has moved some nodes out of `staging`.
+  // Remove any node directories that an earlier attempt had already moved out of `staging` when it was killed.
   removeAllBut(dirname(staging), UNFINISHED_RESTORE)
   if (earlier?.groups !== layout.groups || earlier.indexes.some((index, i) => index > layout.indexes[i]!)) {
     // Remove the layout file first, so that partly removed tables are never resumed after a crash.
@@ -66,7 +73,10 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
   renameSync(`${file}.new`, file)
 }
 
-/** Releases the claim on an unfinished directory, because the system may later reuse this process's id. */
+/**
+ * Empties the file that names this process as the writer of an unfinished directory. The operating system may later
+ * reuse the process id, and the copy would then seem to be still running.
+ */
 export function endAttempt(target: DirectoryTarget): void {
   if (ownerOf(target) === process.pid) writeFileSync(ownerFileOf(target), '')
 }

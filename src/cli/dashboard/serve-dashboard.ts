@@ -15,7 +15,7 @@ export interface ServedCluster {
   /** Returns the current members. */
   readonly nodes: () => readonly NodeAddress[]
   readonly port: number
-  /** ` --directory …`, if commands need it to find this cluster. */
+  /** The flag to append to displayed commands (` --directory …`), or '' if they find this cluster without it. */
   readonly where: string
   readonly readOnly?: boolean | undefined
 }
@@ -32,7 +32,8 @@ export async function serveDashboard({
 }: ServedCluster): Promise<RunningDashboard> {
   // Imported lazily, so that it does not delay the start of the cluster.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
-  // These requests are rare. Connecting for each one keeps up with membership changes.
+  // Open a new connection for each keyspace request. These requests are rare, and this way they always use the
+  // cluster's current members.
   const keyspace: KeyspaceRequester = async (request, timeoutMs) => {
     const { connectMembers } = await import('../../cluster/client/remote/connect-members.ts')
     await using members = await connectMembers({ addresses: nodes().map(({ peer }) => peer) })

@@ -13,7 +13,10 @@ export interface Entry {
   readonly siblings?: readonly Uint8Array[] | undefined
 }
 
-/** `version` is ignored. It is accepted so that the output of `dure list --json` can be imported. */
+/**
+ * The fields that a line of an export may have. `version` is ignored; it is accepted so that the output of `dure list
+ * --json` can be imported.
+ */
 const FIELDS = new Set(['key', 'key_base64', 'encoding', 'value', 'siblings', 'version'])
 
 /**
@@ -32,9 +35,9 @@ export function entryLine({ key, value, siblings }: Entry): string {
 }
 
 /**
- * The `encoding` and `value` fields of a line. JSON is embedded as it is, except in two cases where it is written as
- * a string: if the line cannot preserve its whitespace, and if it is a sibling, whose original text would otherwise
- * need a scanner to read back.
+ * Formats the `encoding` and `value` fields of an export line. A JSON value is embedded unchanged, but written as a
+ * string in two cases: if the line could not preserve its whitespace, and if it is a sibling (a concurrent value),
+ * whose exact text could otherwise be read back only with a custom JSON scanner.
  */
 function valueFields(value: Uint8Array, mayEmbed: boolean): string {
   const { encoding, text } = showValue(value)
@@ -43,7 +46,10 @@ function valueFields(value: Uint8Array, mayEmbed: boolean): string {
   return `"encoding":"${encoding === 'base64' ? 'base64' : 'text'}","value":${JSON.stringify(text)}`
 }
 
-/** `record` is the parsed `json`. Errors: `invalid` if it is not a line of an export. */
+/**
+ * Decodes one line of an export. `json` is the line's text, and `record` is that text parsed. Throws `invalid` if it is
+ * not a valid export line.
+ */
 export function parseEntryLine(record: Readonly<Record<string, unknown>>, json: string): Entry {
   const fields = Object.keys(record)
   const { key, key_base64, encoding, value, siblings = [] } = record
@@ -83,7 +89,7 @@ function decode(field: string, encoding: unknown, text: unknown): Uint8Array {
     throw new DureError('invalid', `"${field}" must be a string of well-formed Unicode`)
   if (encoding === 'text') return utf8(text)
   const bytes = Buffer.from(text, 'base64')
-  // `Buffer.from` skips characters that are not base64.
+  // Validate by encoding the bytes again, because `Buffer.from` silently skips characters that are not base64.
   if (bytes.toString('base64') !== text) throw new DureError('invalid', `"${field}" is not valid base64`)
   return new Uint8Array(bytes)
 }

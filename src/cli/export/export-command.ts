@@ -60,7 +60,7 @@ async function exportKeyspace(
     say(context, stderr('quiet', 'not a snapshot: writes made during the export may be missing'))
   if (records > 0 && mayExpire)
     warn(context, 'TTLs are not exported: imported keys do not expire, unless dure import has --ttl')
-  // On stdout, a summary would be read as one more record.
+  // Print the JSON summary only if the export went to a file. On stdout, it would be read as one more record.
   if (options.json && file !== '-')
     await writeJson(context, { records, snapshot: isSnapshot, took_ms: Math.round(tookMs) })
 }

@@ -37,7 +37,10 @@ export async function* chunksOf(file: FileHandle, signal: AbortSignal): AsyncGen
   }
 }
 
-/** Whether the path is a pipe or a device, which must not be replaced. Errors: `invalid` if it cannot take an export. */
+/**
+ * Whether the path is a pipe or a device, which must be written directly instead of replaced. Throws `invalid` if it is
+ * a directory, or an existing file without `overwrite`.
+ */
 export async function isStream(path: string, overwrite: boolean): Promise<boolean> {
   const found = await existing(path)
   if (found === undefined) return false
@@ -82,7 +85,7 @@ const existing = (path: string): Promise<Stats | undefined> =>
     }),
   )
 
-/** Turns the file system's errors into `invalid`. */
+/** Runs a file operation, and converts its file-system errors into an `invalid` error that includes `advice`. */
 async function explained<Result>(what: string, advice: string, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run()

@@ -2,19 +2,21 @@ import v8 from 'node:v8'
 import { frames } from './call-frame.ts'
 
 /**
- * The runs that need the hook. It slows down all promises of the process, so it is installed only while this set is not
- * empty.
+ * The runs of saga functions that need the V8 promise hook, which marks their rejected promises as handled. The hook
+ * slows down all promises of the process, so it is installed only while this set is not empty.
  */
 const owners = new Set<object>()
 const derived = new WeakSet<object>()
 let removeHook: (() => void) | undefined
 
 /**
- * Marks the promises that one run of a saga function settles as handled, until the returned function is called.
+ * Prevents unhandled rejections in one run of a saga function: a promise hook marks each of the run's promises as
+ * handled when it settles, until the returned function is called.
  *
- * The function may start `const mail = sendMail(steps)` and await it after a long sleep. If a step in `sendMail` fails,
- * the rejected promise belongs to the application, so only a promise hook can reach it. Without the hook Node would end
- * the process, and again on every replay. Code that awaits the promise still gets the rejection.
+ * The saga function may start `const mail = sendMail(steps)` and await it after a long sleep. If a step in `sendMail`
+ * fails, the rejected promise was created by the application, so only a promise hook can reach it. Without the hook,
+ * Node.js would end the process for the unhandled rejection, and again on every replay. Code that awaits the promise
+ * still gets the rejection.
  */
 export function allowLateAwaits(owner: object): () => void {
   owners.add(owner)
@@ -31,7 +33,8 @@ function installHook(): (() => void) | undefined {
   try {
     return v8.promiseHooks.onSettled(markHandled) as () => void
   } catch {
-    // Deno and Bun have no promise hooks. There, only the promises that `Steps` returns are marked.
+    // Deno and Bun have no promise hooks. On those runtimes, only the promises that the methods of `Steps` return are
+    // protected against unhandled rejections.
     return undefined
   }
 }

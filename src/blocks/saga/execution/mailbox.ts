@@ -8,21 +8,28 @@ export interface Delivery {
   readonly sentAtMs: number
   /** The message's position in the order of arrival. */
   readonly position: number
-  /** The entry of the inbox, or the name of the step in a losing branch that had received it. */
+  /**
+   * Where the message comes from: an entry of the saga's inbox, or the name of a step that received the message and
+   * whose branch then lost its `steps.race`.
+   */
   readonly source: Message | string
 }
 
-/** Puts returned messages before those in the inbox, which arrived later. */
+/**
+ * The base sort position of messages that a losing branch of `steps.race` has given back. It is negative so that they
+ * sort before the messages in the inbox, which arrived later.
+ */
 const RETURNED_POSITION = -1e9
 
 /**
- * The messages that a saga has not consumed: those in its inbox, and those that a branch received before it lost its
- * race. The latter stay in the journal, so the write that decides the race returns them all, however large they are.
+ * The messages that a saga has not consumed: those in its inbox, and those that a branch of `steps.race` received
+ * before it lost. The latter stay in the journal and are not copied back to the inbox. Storing the winner of the race
+ * is therefore enough to make them available again, however large they are.
  */
 export class Mailbox {
   readonly #journal: Journal
   readonly #nowMs: () => number
-  /** Steps that received a message inside a race, which they have not won yet. */
+  /** The names of the steps that received a message in a branch of `steps.race` that has not won (yet). */
   readonly #provisional = new Set<string>()
 
   constructor(journal: Journal, nowMs: () => number) {
@@ -41,8 +48,8 @@ export class Mailbox {
   }
 
   /**
-   * The deadline of a wait that begins now. A message that is already there meets it, even if its sender's clock is
-   * ahead.
+   * Returns the deadline for a wait for a message that begins now. The deadline is extended to the send time of a
+   * message that is already in the inbox, so that it is accepted even if its sender's clock is ahead.
    */
   deadline(name: string, waitMs: number): number {
     const { sentAt = 0 } = this.#journal.inbox.messages.find((each) => each.name === name) ?? {}
@@ -50,8 +57,8 @@ export class Mailbox {
   }
 
   /**
-   * Stores a step together with the removal of its message. Returns what was stored, or undefined if the messages have
-   * changed meanwhile.
+   * Stores the record of a receiving step, and consumes its message in the same commit. Returns the stored record, or
+   * undefined if the available messages have changed meanwhile.
    */
   async take(step: string, record: StepRecord, { source }: Delivery): Promise<StepRecord | undefined> {
     if (typeof source === 'string') {
@@ -90,7 +97,7 @@ export class Mailbox {
     const position = messages.findIndex((each) => each.name === name)
     const source = messages[position]
     if (source === undefined) return undefined
-    // A message without a time meets every deadline.
+    // A message that was stored without a send time counts as sent when the saga started, so it is never too late.
     let sentAtMs = Math.min(source.sentAt ?? this.#journal.run.startedAt, this.#nowMs())
     // Correct for clock skew: a message counts as sent no later than the messages that arrived after it. Messages that
     // report the end of a child saga are not used for this, because they may be delivered late.

@@ -5,16 +5,19 @@ import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
 import type { InFlight, Waiting } from './in-flight.ts'
 
-/** The time of a past or future event in a race. */
+/** The time of a past or future event (a step's end, a message or a timer) in a branch of `steps.race`. */
 export interface EventTime {
   /** The wall-clock time of the event. */
   readonly realMs: number
   /**
-   * The delay of the event's step because no worker was running. In a race, the event counts as having happened that much
-   * earlier.
+   * How late the event's step began because no worker was running. When the branches of a race are compared, the event
+   * counts as having happened that much earlier.
    */
   readonly lagMs?: number | undefined
-  /** Orders events of the same millisecond: recorded results, then messages in order of arrival, then timers. */
+  /**
+   * The tie-breaker for events of the same millisecond: stored step results come first, then messages in order of
+   * arrival, then timers.
+   */
   readonly position: number
   /** Orders recorded results of the same millisecond. */
   readonly rank?: number
@@ -23,32 +26,39 @@ export interface EventTime {
 export interface Waiter {
   readonly name: string
   readonly branch: Branch | undefined
-  /** Called again after every change, because a message may have arrived. */
+  /**
+   * Returns the time of the event that the branch waits for. It is called each time the next event is chosen, because a
+   * newly arrived message changes the time.
+   */
   readonly eventTime: () => EventTime
   /**
-   * What the branch gets: an outcome that an earlier run stored (`recorded`), the outcome of a handler that has just ended in this
-   * run (`ended`), a `message`, the end of a sleep (`timer`), or the next attempt of a step (`retry`).
+   * The kind of event that the race branch waits for: an outcome that an earlier run stored (`recorded`), the outcome
+   * of a handler that has just ended in this run (`ended`), a `message`, the end of a sleep (`timer`), or the next
+   * attempt of a step (`retry`).
    */
   readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
 }
 
 interface Dependencies {
   readonly readInbox: () => Promise<void>
-  /** Whether steps outside the races have ended that the function has not seen. A branch may await one. */
+  /**
+   * Whether steps outside any race have ended whose results the saga function has not received yet. Race events wait
+   * for those results, because a branch may be awaiting one.
+   */
   readonly hasCompletions: () => boolean
   readonly branches: Pick<BranchActivity, 'untilMs'>
 }
 
 interface Event extends EventTime {
   readonly waiter: Waiter
-  /** `realMs` without the lag. */
+  /** The time by which events are sorted: `realMs` minus `lagMs`, the delay during which no worker was running. */
   readonly atMs: number
 }
 
 /**
- * Resumes the branches of undecided races one event at a time, in the order in which the events happened. After each
- * event the function runs until it waits again, so the first branch to settle is the one that would have won if a
- * worker had been running all the time. See DESIGN.md.
+ * Resumes the branches of undecided `steps.race` calls one event (a step's end, a message or a timer) at a time, in the
+ * order in which the events happened. After each event the saga function runs until it waits again, so the first branch
+ * to finish is the one that would have won if a worker had been running all the time. See DESIGN.md.
  */
 export class RaceTimeline {
   readonly #runtime: BlockRuntime
@@ -56,8 +66,8 @@ export class RaceTimeline {
   readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
   /**
-   * The handlers that are running. The end of each will be backdated by its `lagMs`, so other events are held back for
-   * that long in case it comes before them.
+   * The step handlers that are running, each with how late it began (`lagMs`). A handler's end will count as having
+   * happened `lagMs` earlier, so other events are held back for that long, in case that end sorts before them.
    */
   readonly #running = new Set<{ readonly lagMs: number }>()
   #writes = 0
@@ -66,7 +76,7 @@ export class RaceTimeline {
   #timer: Timer | undefined
   #wakeAtMs = NEVER
   #inboxReadAtMs = 0
-  /** The time of the latest event that was delivered. */
+  /** The time of the latest event for which a race branch was resumed. */
   #clockMs = 0
   #lag: number | 'catching-up' = 0
 
@@ -76,7 +86,7 @@ export class RaceTimeline {
     this.#dependencies = dependencies
   }
 
-  /** The lag of a step that begins now. */
+  /** How late a step in a race branch is if it begins now, compared with a saga whose worker never stopped. */
   get lagMs(): number {
     return this.#lag === 'catching-up' ? Math.max(0, Math.floor(this.#nowMs() - this.#clockMs)) : this.#lag
   }
@@ -90,14 +100,14 @@ export class RaceTimeline {
     return [...this.#waiters.keys()].map(({ name, kind }) => ({ name, untilMs, isRetry: kind === 'retry' }))
   }
 
-  /** Whether an event is due, and waits for a branch that is active. */
+  /** Whether the next event is due, but is held back because a race branch is still running code between its steps. */
   get isHeld(): boolean {
     return this.#isHeld
   }
 
   /**
-   * Resolves when the event is the next one. Never does if the run ends first, or if the branch loses before the
-   * outcome is stored.
+   * Waits until the waiter's event is due and is the earliest of all race events. The promise never resolves if the run
+   * ends first, or if the branch loses its race before the step's outcome is stored.
    */
   turn(waiter: Waiter): Promise<void> {
     return new Promise((resolve) => {
@@ -106,7 +116,10 @@ export class RaceTimeline {
     })
   }
 
-  /** A write of the journal is followed by an event that may be the earliest, so nothing is delivered meanwhile. */
+  /**
+   * Runs a write of the journal, and resumes no race branch until it has finished. The step that is being written may
+   * produce an event that is earlier than all the waiting ones.
+   */
   async whileWriting<Value>(write: () => Promise<Value>): Promise<Value> {
     this.#writes++
     try {
@@ -128,13 +141,16 @@ export class RaceTimeline {
     }
   }
 
-  /** A race was decided. `isOutermost`: the steps that follow it start without lag. */
+  /**
+   * Called when a race has a winner, to drop the waits of its losing branches. If the race is not nested in another
+   * (`isOutermost`), the delay caused by worker downtime is reset to zero for the steps that follow.
+   */
   decided(isOutermost: boolean): void {
     if (isOutermost) [this.#lag, this.#clockMs] = [0, 0]
     this.#dropLosers()
   }
 
-  /** Delivers the next event, once the function has run as far as it can. */
+  /** Resumes the race branch whose event is next, once the saga function has run as far as it can. */
   advance(): void {
     if (this.#isScheduled || this.#waiters.size === 0 || this.#inFlight.isOver) return
     this.#isScheduled = true
@@ -162,7 +178,8 @@ export class RaceTimeline {
     )
     if (next === undefined) return
     const nowMs = this.#nowMs()
-    // A child saga that has not ended is like a handler that is running.
+    // An event with an unknown time is the end of a child saga that is still running. Like a running handler, it may be
+    // backdated by its `lagMs`, so the next event is held back for that long.
     const unfinished = [...this.#running, ...others.filter(({ realMs }) => realMs === NEVER)]
     const lagMs = Math.max(0, ...unfinished.map((each) => each.lagMs ?? 0))
     this.#wakeAtMs = next.realMs === NEVER ? NEVER : Math.max(next.realMs, next.atMs + lagMs)
@@ -172,22 +189,26 @@ export class RaceTimeline {
       this.#timer = this.#runtime.timer(dueAtMs - nowMs, () => this.advance())
       return
     }
-    // The watch on the inbox may not have reported a message yet that was sent before this deadline.
+    // Before a deadline expires, read the inbox again: a message may have been sent in time that the watch on the inbox
+    // has not reported yet.
     const isDeadline = next.position === Number.POSITIVE_INFINITY && next.realMs > this.#inboxReadAtMs
     if (isDeadline && events.some(({ waiter }) => waiter.kind === 'message')) {
       this.#inboxReadAtMs = nowMs
       return this.whileWriting(readInbox)
     }
     this.#clockMs = Math.max(this.#clockMs, next.atMs)
-    // Lag is carried over to the next step only while another branch has an overdue event. Otherwise ordinary wake-up
-    // delays would accumulate as lag, and postpone deadlines.
+    // The next step inherits the lag (the delay caused by worker downtime) only while another branch has an overdue
+    // event. Otherwise ordinary timer delays would accumulate as lag, and postpone deadlines.
     if (!others.some(({ realMs }) => realMs <= nowMs)) this.#lag = 0
     else this.#lag = next.waiter.kind === 'ended' ? (next.lagMs ?? 0) : 'catching-up'
     this.#resume(next.waiter)
     this.advance()
   }
 
-  /** A losing branch still gets stored outcomes, as it does on replay. */
+  /**
+   * Removes the waits of branches that have lost their race. A losing branch that waits for an outcome that is already
+   * stored is resumed with it, as it would be on replay.
+   */
   #dropLosers(): void {
     for (const waiter of this.#waiters.keys()) {
       if (!hasLost(waiter.branch)) continue
@@ -215,7 +236,7 @@ function eventOf(waiter: Waiter): Event {
   }
 }
 
-/** Converts a timer's wall-clock time to its event time by subtracting the lag. */
+/** Builds the `EventTime` of a timer that fires at `realMs`. It sorts after other events of the same millisecond. */
 export const timerEventTime = (realMs: number, lagMs: number | undefined): EventTime => ({
   realMs,
   lagMs,

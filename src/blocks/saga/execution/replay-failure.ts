@@ -9,13 +9,19 @@ import type { RunRecord } from '../storage/saga-rows.ts'
 
 const CAUSES_MAX = 5
 
-/** An error of the code between steps, thrown before a replay reached `step`. An earlier run got past that code. */
+/**
+ * An error that the saga function threw outside any step during a replay, before it reached the recorded step `step`.
+ * An earlier run executed the same code without an error.
+ */
 export interface ReplayFailure {
   readonly error: unknown
   readonly step: string
 }
 
-/** A step of the journal that the function has not called yet. With `lock`, one that started inside that lock. */
+/**
+ * Returns the name of the first step in the journal that this replay has not called yet. With `lock`, only steps that
+ * began while the saga function held that lock are considered.
+ */
 export function unreachedStep(
   { steps }: Journal,
   called: ReadonlyMap<string, unknown>,
@@ -30,7 +36,10 @@ export function unreachedStep(
   return unreached.sort(([, left], [, right]) => left.order - right.order)[0]?.[0]
 }
 
-/** Whether an error, or one of its causes, is the stored failure of a step or a transient error of Dure. */
+/**
+ * Classifies an error by itself and its causes: `step` for the stored failure of a step, `transient` for a transient
+ * error of Dure, and otherwise `unknown`.
+ */
 export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
   try {
     for (let each = error, depth = 0; each && depth < CAUSES_MAX; each = (each as Error).cause, depth++) {
@@ -44,8 +53,8 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 }
 
 /**
- * Whether the run is retried instead of compensated. `isStrict`: the worker is to expose a function that is not
- * deterministic.
+ * Whether a saga whose replay threw `error` is retried later instead of compensated. With `isStrict`, errors of unknown
+ * origin are not retried, so that a saga function that is not deterministic fails at once.
  */
 export function isRetried(error: unknown, run: RunRecord, isStrict: boolean): boolean {
   const origin = originOf(error)
@@ -57,8 +66,8 @@ export const describeReplayFailure = ({ error, step }: ReplayFailure): string =>
   `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`
 
 /**
- * Logs the failure, and returns the state in which the saga waits for its next run. Undefined once it has failed for a
- * day.
+ * Logs a failed replay, and returns the run record that schedules the saga's next attempt with backoff. Returns
+ * undefined once the replays have been failing for a day.
  */
 export function retryReplay(
   context: BlockContext,

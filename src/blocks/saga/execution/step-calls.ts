@@ -14,12 +14,15 @@ import { nextIteration } from './race-timeline.ts'
 
 /** How long compensation waits for the `catch` and `finally` blocks of a cancelled function. */
 const UNWIND_MS = 5_000
-/** A function that catches every error in a loop must not spin forever: later calls never settle. */
+/**
+ * How many step calls are rejected after a saga has failed or was cancelled. Further calls stay pending forever, so
+ * that a saga function that catches every error in a loop cannot spin.
+ */
 const REJECTIONS_MAX = 100
 
 /**
- * Tracks the calls that one run of a saga function makes on `Steps`, and decides how pending calls settle when the run
- * ends.
+ * Tracks the calls that one run of a saga function makes on `Steps`, and decides whether unfinished calls reject or
+ * stay pending when the run ends.
  */
 export class StepCalls {
   readonly locks: BodyLocks
@@ -45,7 +48,10 @@ export class StepCalls {
     return this.#body
   }
 
-  /** Runs a step's handler or its compensation, in a frame that marks the steps that it calls as nested. */
+  /**
+   * Runs a step's handler or its compensation in an async context that identifies the step, so that any steps that it
+   * calls are recognized as nested.
+   */
   async runHandler<Result>(
     call: { readonly step: string; readonly isCompensation: boolean; readonly signal: AbortSignal },
     run: () => Result | Promise<Result>,
@@ -58,7 +64,10 @@ export class StepCalls {
     }
   }
 
-  /** Runs a method of `Steps`. The promise may be awaited at any later time. */
+  /**
+   * Runs a method of `Steps`, and tracks it as a pending call. The returned promise never causes an unhandled
+   * rejection, so the saga function may await it at any later time.
+   */
   track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
     const found = frames.getStore()
     const frame: CallFrame = found?.owner === this ? found : { owner: this }
@@ -87,12 +96,15 @@ export class StepCalls {
     return promise
   }
 
-  /** Returns the call that returned exactly this promise. */
+  /** Finds the step call whose method of `Steps` returned this promise. Derived promises (`.then`) do not match. */
   callOf(promise: unknown): PendingCall | undefined {
     return this.#byPromise.get(promise as object)
   }
 
-  /** The saga is going to be compensated: pending calls reject, so that `finally` blocks run and locks are released. */
+  /**
+   * Rejects the pending step calls before the saga is compensated, so that the `finally` blocks of the saga function
+   * run and its locks are released.
+   */
   async interrupt(reason: unknown): Promise<void> {
     const interruption = { reason, rejections: 0 }
     this.#interruption = interruption
@@ -112,7 +124,8 @@ export class StepCalls {
     const interruption = this.#interruption
     if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REJECTIONS_MAX)
       return
-    // A call that `interrupt` has rejected, such as a race, began before the failure and is not cleanup.
+    // Warn that cleanup steps do not run after a failure. A call that `interrupt` has already rejected, such as a race,
+    // gets no warning: it began before the failure, so it is not cleanup.
     if (interruption.rejections++ > 0 && this.#pending.has(call)) {
       this.warnOnce(
         'step-refused',
@@ -123,7 +136,7 @@ export class StepCalls {
     throw interrupted(name, interruption.reason)
   }
 
-  /** The run is over. Calls that are still pending never settle. */
+  /** Ends this run of the saga function. Step calls that are still pending will neither resolve nor reject. */
   end(): void {
     this.#hasEnded = true
     this.locks.endRun()

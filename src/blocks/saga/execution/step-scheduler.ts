@@ -20,9 +20,12 @@ const STEPS_MAX = 10_000
 export interface ExecutionOptions {
   /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
   readonly replayed?: readonly string[]
-  /** The run ends after each step, so that the function is replayed for the next one. */
+  /** Whether the run stops after each step, so that the saga function is replayed from the start for the next step. */
   readonly isStepwise?: boolean
-  /** Whether an error that is thrown before the end of the journal suspends the saga, instead of failing it. */
+  /**
+   * Decides, for an error that a replay throws before it has reached all recorded steps, whether the saga is suspended
+   * and retried later (true) or fails (false).
+   */
   readonly isRetried?: (error: unknown) => boolean
   /** Validates and encodes the input of `continueAsNew`. */
   readonly encodeInput: (input: unknown) => Promise<Uint8Array>
@@ -30,12 +33,13 @@ export interface ExecutionOptions {
 
 /**
  * The state of one run of a saga function, and the operations that all kinds of step share: register, begin, wait and
- * return a recorded result. The order in which steps settle depends on the number of awaits in these methods.
+ * return a recorded result. Take care when adding or removing an `await` in these methods: that changes the order in
+ * which the promises of steps resolve.
  */
 export class StepScheduler {
   readonly context: BlockContext
   readonly journal: Journal
-  /** The steps of the option `replayed` whose compensations are not registered yet. */
+  /** In a replay that only registers compensations: the steps whose compensations are still missing. */
   readonly #replayed: Set<string> | undefined
   readonly isStepwise: boolean
   readonly #isReplayed = withResolvers<void>()
@@ -45,11 +49,14 @@ export class StepScheduler {
   readonly completions: CompletionOrder
   readonly mailbox: Mailbox
   readonly #isRetried: ExecutionOptions['isRetried']
-  /** The latest call of each nested step. A retry of the outer step calls it again. */
+  /**
+   * The latest call of each nested step (one called by another step's handler), by name. A retry of the outer step
+   * calls the nested step again, and that call must wait for the previous one.
+   */
   readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
   /** The compensation, if any, of each step that this run has called, by step name. */
   readonly compensations = new Map<string, Compensation | undefined>()
-  /** Why the run was stopped, if it is to be retried. */
+  /** The error that stopped this replay, if the saga is to be retried later instead of compensated. */
   replayFailure: ReplayFailure | undefined
   #order: number
   /** The error that ends the run after `run.cancel`. */
@@ -95,7 +102,7 @@ export class StepScheduler {
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
   }
 
-  /** Resolves when the function has registered the compensations of all steps in the option `replayed`. */
+  /** Resolves when the saga function has registered the compensations of all steps in `ExecutionOptions.replayed`. */
   get replayed(): Promise<void> {
     return this.#isReplayed.promise
   }
@@ -115,7 +122,8 @@ export class StepScheduler {
   track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
     return this.calls.track(name, (call) => {
       const { handler } = call.frame
-      // The branch of this call is no longer active, so its rivals may continue.
+      // The race branch that makes this call now waits for a step, so events that were held back for the other branches
+      // can be delivered.
       this.#recheck()
       if (handler === undefined) return run(call).finally(() => this.completions.turn(call))
       const before = this.#nested.get(name)
@@ -132,8 +140,9 @@ export class StepScheduler {
   }
 
   /**
-   * Stops the run for a retry if code between steps has failed at a point that an earlier run got past. With `lock`,
-   * the earlier run must have begun a step inside that lock.
+   * Stops this run, so that the saga is retried later, if `error` is retryable and was thrown before the replay reached
+   * a step that an earlier run recorded. With `lock`, that step must have begun inside that lock. Returns whether the
+   * run was stopped.
    */
   retriesAfter(error: unknown, lock?: string): boolean {
     const step = unreachedStep(this.journal, this.compensations, lock)
@@ -199,7 +208,10 @@ export class StepScheduler {
     return record
   }
 
-  /** Never settles if the run is over or the branch has lost its race. Throws if the saga is being compensated. */
+  /**
+   * Resolves if the step may begin. Stays pending forever if this run of the saga function is over, or if the step's
+   * branch has lost its race. Throws if the saga is being compensated.
+   */
   async mayBegin(call: PendingCall): Promise<void> {
     this.calls.throwIfInterrupted(call)
     if (hasLost(call.frame.branch)) return never()
@@ -223,7 +235,10 @@ export class StepScheduler {
     return resultOf(call.name, end, schema).finally(() => this.#recheck())
   }
 
-  /** Returns how a step ended. In an undecided race it first waits for the events that happened earlier. */
+  /**
+   * Returns the stored outcome of a step. If the step is in a branch of an undecided `steps.race`, it first waits until
+   * the earlier events of all branches have been delivered.
+   */
   async recorded(
     { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
     record: StepRecord,
@@ -231,7 +246,7 @@ export class StepScheduler {
   ): Promise<StepEnd> {
     const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = record
     if (!this.#isRacing(branch)) return end!
-    // The clock of the worker that recorded it may have been ahead.
+    // Cap the stored time at now, because the clock of the worker that recorded the step may have been ahead.
     const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.nowMs())
     await this.timeline.turn({
       name,
@@ -280,7 +295,10 @@ export class StepScheduler {
     return lagMs === 0 ? {} : { lagMs }
   }
 
-  /** Called when something that blocked the races, or the end of the run, may be over. */
+  /**
+   * Checks again whether the next race event can be delivered, and whether the run can end. Called when something that
+   * blocked either of them may have finished.
+   */
   #recheck(): void {
     this.timeline.advance()
     this.inFlight.settleIfHeld()
@@ -301,6 +319,9 @@ export class StepScheduler {
   }
 }
 
-/** A worker that stops waits for the handlers that are running, so the steps that they call must continue. */
+/**
+ * Whether a step was called by another step's handler that is still running. Such a step must continue while the worker
+ * shuts down, because the worker waits for that handler.
+ */
 const isNested = ({ frame: { handler } }: PendingCall): boolean =>
   handler?.isOver === false && !handler.signal.aborted

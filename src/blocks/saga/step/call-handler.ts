@@ -17,7 +17,7 @@ interface Call {
   readonly key: string
   readonly attempt: number
   readonly timeoutMs: number
-  /** Aborts the attempt early. The loss of the claim aborts it too. */
+  /** Aborts the attempt early. The attempt is also aborted when the worker loses its claim on the saga. */
   readonly signal?: AbortSignal | undefined
   readonly span: SpanDescriptor
   /** The span that started the saga, as `traceparent`. */
@@ -26,7 +26,10 @@ interface Call {
 
 type Called<Result> = { readonly result: Result } | { readonly error: unknown; readonly step: Step }
 
-/** The name of a step in a loop usually holds an id. Spans and warnings treat such steps as one. */
+/**
+ * Replaces each word of a step name that contains a digit with `*`. Steps in a loop usually have an id in their names,
+ * and this groups them under one name in spans and warnings.
+ */
 export const withoutIds = (name: string): string => name.replace(/\S*\d\S*/g, '*')
 
 export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: string): SpanDescriptor => ({
@@ -67,7 +70,8 @@ async function callWithTimeout<Result>(
   const isReleased = (): boolean => hasCode(claimed.signal.reason, 'closed')
   if (isReleased()) return { error: claimed.signal.reason, step }
   const abort = (): void => {
-    // This comes first, so that whatever the handler returns after the abort is discarded.
+    // If the worker is shutting down, end the attempt before aborting the handler's signal, so that whatever the
+    // handler returns in reaction to the abort is discarded.
     if (isReleased()) giveUp(claimed.signal.reason)
     controller.abort(sources.find(({ aborted }) => aborted)?.reason)
   }
@@ -102,7 +106,10 @@ interface Retry {
   readonly error: unknown
 }
 
-/** Logs attempts 1, 2, 4, 8 and so on, so that a step that is retried for days stays visible without flooding the log. */
+/**
+ * Logs that a step will be retried, but only for attempts 1, 2, 4, 8 and so on, so that a step that is retried for days
+ * stays visible without flooding the log.
+ */
 export function logRetry(
   context: BlockContext,
   { saga, id }: ClaimedSaga,

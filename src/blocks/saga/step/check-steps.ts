@@ -45,11 +45,14 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
     refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'pass a function')
   }
   checkFailureOptions({ backoffMs: options.backoffMs })
-  // The codec rejects anything that is not a schema.
+  // Called only for validation: `jsonCodec` throws if its argument is not a Standard Schema.
   if (schema !== undefined) jsonCodec(schema)
 }
 
-/** The options of a recorded step are not validated, so a timeout that is no longer valid is replaced by the default. */
+/**
+ * Returns a step's compensation (`undo`) with its timeout, if it has one. Options are not validated when a recorded
+ * step is replayed, so an invalid `timeoutMs` is replaced by the default.
+ */
 export function compensationOf({ undo, timeoutMs = TIMEOUT_MS }: StepOptions): Compensation | undefined {
   return typeof undo === 'function'
     ? { run: undo, timeoutMs: isTimeout(timeoutMs) ? timeoutMs : TIMEOUT_MS }

@@ -4,10 +4,16 @@ import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import type { SagaRun } from '../saga-run.ts'
 import { readRun, rowKey } from '../storage/saga-rows.ts'
 
-/** The parent holds a concurrency slot while it waits. After this it is suspended, and checks again with backoff. */
+/**
+ * How long a parent saga waits in its worker for a cancelled child to finish compensating. The wait is short because it
+ * occupies a concurrency slot. After it, the parent is suspended and checks again with backoff.
+ */
 const WAIT_MS = 500
 
-/** Thrown by the compensation of `steps.call`. It is not logged: the child reports its own failures. */
+/**
+ * Thrown by the compensation of `steps.call` while the child saga has not finished compensating, so that the parent
+ * retries. It is not logged, because the child reports its own failures.
+ */
 export class ChildNotCompensated extends Error {
   readonly #brand = true
 
@@ -17,7 +23,10 @@ export class ChildNotCompensated extends Error {
   }
 }
 
-/** Cancels a child saga, and throws until it has been compensated. */
+/**
+ * Cancels a child saga, and waits briefly for its compensation. Throws `ChildNotCompensated` if that has not finished,
+ * so that the caller retries later.
+ */
 export async function compensateChild(context: BlockContext, saga: string, child: SagaRun): Promise<void> {
   const { store, runtime } = context
   const key = rowKey(saga, 'run', child.id)

@@ -23,8 +23,8 @@ export const stepsToCompensate = (journal: Journal): readonly (readonly [string,
     .sort(([, left], [, right]) => right.order - left.order)
 
 /**
- * Compensates the steps in reverse order. Only the loss of the claim or a timeout aborts a compensation; a cancellation
- * does not.
+ * Compensates the steps in reverse order. A running compensation is aborted only by its timeout or when the worker
+ * loses its claim on the saga, not by cancelling the saga.
  */
 export async function compensateSteps(
   context: BlockContext,

@@ -3,11 +3,11 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 
-/** Takes the place of the result of a function that has called `continueAsNew`. */
+/** The outcome of a saga function that has called `steps.continueAsNew`, in place of a return value. */
 export interface Continuation {
-  /** The value of the next generation's input row. */
+  /** The encoded input with which the saga restarts. */
   readonly nextInput: Uint8Array
-  /** The value that `replayEachStep` compares between two runs. */
+  /** Stands in for the function's result when the `replayEachStep` test option checks that two runs agree. */
   readonly result: unknown
 }
 

@@ -40,7 +40,10 @@ import { runStep } from './run-step.ts'
 
 const JOBS_MAX = 100_000
 const CANCELLATIONS_AT_ONCE = 32
-/** The step's record, the state of the fan-out and the row that names the queue share a commit with the jobs. */
+/**
+ * The number of operations that a commit which adds jobs needs besides the jobs: the step's record, the progress row of
+ * the fan-out, and the row that tells the saga's workers which queue to collect results from.
+ */
 const OWN_OPERATIONS = 3
 
 const optionNames: Names<JobsOptions> = {
@@ -69,7 +72,10 @@ interface JobsCall {
   readonly options: JobsOptions
 }
 
-/** Implements `steps.jobs`: adds the jobs, and waits for the message of the `JobCollector`. */
+/**
+ * Implements `steps.jobs`: adds the jobs, and waits for the message with which `JobCollector` reports that they have
+ * ended.
+ */
 export function jobsStep(
   scheduler: StepScheduler,
   { name, queue, inputs, options }: JobsCall,
@@ -104,7 +110,8 @@ export function jobsStep(
       return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
     })
     const ended = scheduler.journal.steps.get(name)!
-    // Not awaited, but the run stays open until it has finished. After a crash, the rows are deleted with the saga.
+    // Delete the rows that tracked the jobs, in the background. The worker keeps the saga until this has finished.
+    // After a crash, the rows are deleted later together with the saga.
     void withStore(scheduler, () =>
       closeFanOut(scheduler.context.store, fanOutOf(scheduler, ended.jobs!), ended.jobs!.outcomes === 'rows'),
     )
@@ -143,13 +150,17 @@ const fanOutOf = ({ journal: { claimed } }: StepScheduler, { token }: JobsRecord
   token,
 })
 
-/** Retries transient errors. Any other error ends the run, and the function does not see it. */
+/**
+ * Makes a store request, and retries transient errors. Any other error ends this run of the saga, and is not thrown
+ * into the saga function.
+ */
 const withStore = <Value>(scheduler: StepScheduler, request: () => Promise<Value>): Promise<Value> =>
   scheduler.inFlight.track(() => scheduler.journal.withRetries(request))
 
 /**
- * Adds the jobs that no earlier run has added. All of them are validated before the first is written. Each commit also
- * advances the count in the step's record, which is what adds each job exactly once.
+ * Adds the step's jobs to their queue, except those that an earlier run of the saga has added. All are validated before
+ * the first is written. Each commit also advances the count of added jobs in the step's record, so each job is added
+ * exactly once.
  */
 async function addJobs(
   scheduler: StepScheduler,
@@ -220,7 +231,10 @@ function openFanOut(scheduler: StepScheduler, step: string, jobs: JobsRecord): O
   ]
 }
 
-/** Returns the end of the step. After a failure it first cancels the jobs that have not ended. */
+/**
+ * Computes the outcome of a `steps.jobs` step from the collected outcomes of its jobs. If a job has failed the step, it
+ * first cancels the jobs that have not ended.
+ */
 async function conclude(
   scheduler: StepScheduler,
   source: JobSource,
@@ -247,7 +261,10 @@ async function conclude(
     : { end: {}, jobs: { ...jobs, outcomes: 'rows' } }
 }
 
-/** Cancels the jobs whose outcomes were not collected. A repeated call therefore continues where the last one stopped. */
+/**
+ * Cancels the step's jobs whose outcomes have not been collected yet. Because collected jobs are skipped, a repeated
+ * call continues where the previous one stopped.
+ */
 async function cancelJobs(
   scheduler: StepScheduler,
   source: JobSource,
@@ -262,7 +279,8 @@ async function cancelJobs(
   const open = Array.from({ length: jobs.added }, (_, index) => index).filter(
     (index) => !collected.has(index),
   )
-  // The last job first: workers claim from the other end, and a cancelled running job would free a slot for the next.
+  // Cancel from the last job to the first. Workers claim jobs from the first on, so cancelling a running job early
+  // would free its worker to start one that is not cancelled yet.
   while (open.length > 0) {
     signal.throwIfAborted()
     await Promise.all(
@@ -273,7 +291,10 @@ async function cancelJobs(
   }
 }
 
-/** Converts the stored outcomes into what the function gets. A result from `run.skip` is returned as it is. */
+/**
+ * Converts the stored job outcomes into the return value of `steps.jobs`. If an operator has completed the step with
+ * `run.skip`, that result is returned unchanged.
+ */
 async function resultsOf(
   scheduler: StepScheduler,
   { jobs }: StepRecord,

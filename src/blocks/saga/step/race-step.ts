@@ -24,8 +24,8 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (winner === undefined) await decide(scheduler, call, race, values)
     const value = values.get(race.winner!)
     await Promise.allSettled([value])
-    // The race takes its place in the completion order only now, because the winner's steps must not wait for their
-    // own race.
+    // Parallel steps resolve in their recorded order. On replay, the race joins that order only after its winning
+    // branch has finished; otherwise the steps of that branch could wait for the race that is waiting for them.
     if (winner !== undefined) scheduler.completions.expect(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
   })
@@ -43,7 +43,8 @@ function runBranch(
     const returned = run()
     const earlier = scheduler.calls.callOf(returned)
     if (earlier === undefined || earlier.frame.branch === branch) return returned
-    // The branch returns a step that began before the race, such as a deadline that several races share.
+    // This branch only returns the promise of a step that began outside it, such as a sleep that several races share as
+    // their deadline. Wait for that step, and then treat its end as an event of this branch.
     branches.forget(branch)
     await Promise.allSettled([returned])
     const record = scheduler.journal.steps.get(earlier.name)
@@ -78,6 +79,6 @@ async function decide(
   scheduler.timeline.decided(!isRacing(call.frame.branch))
   scheduler.calls.locks.releaseAbandoned()
   await scheduler.begin(call, undefined, scheduler.completions.ranked(call, ended))
-  // The messages of the losing branches can be received again.
+  // Wake the steps that wait for messages: those that the losing branches had received are available again.
   scheduler.wakeReceivers()
 }

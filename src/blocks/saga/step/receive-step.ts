@@ -37,8 +37,8 @@ export function receiveStep<Message>(
 }
 
 /**
- * Waits for a message that was sent by the record's `untilMs`. `read` throws for an invalid message, which is then
- * discarded.
+ * Waits for a message that was sent no later than the step's deadline (`record.untilMs`), and returns the step's
+ * outcome. `read` converts the message; if it throws, the message is discarded as invalid and the wait continues.
  */
 export async function awaitMessage(
   scheduler: StepScheduler,
@@ -69,7 +69,8 @@ export async function awaitMessage(
       }
       const ended = { ...record, end: { failed }, endedAt: scheduler.nowMs(), occurredAt: record.untilMs }
       const late = scheduler.completions.ranked(call, ended)
-      // The write compares the inbox, because a message that was sent in time may have arrived just now.
+      // Store the timeout only if the inbox is unchanged, because a message that was sent in time may have just
+      // arrived.
       if (await scheduler.write(() => scheduler.journal.take(name, late, undefined))) record = late
     }
     if (record.end === undefined) scheduler.completions.withdraw(call)

@@ -2,7 +2,10 @@ import { type Branch, isRacing, lostBranch, type PendingCall } from '../executio
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
 
-/** Implements both kinds of sleep. `plan` validates the arguments, so it is called only for a sleep that has not begun. */
+/**
+ * Implements `steps.sleep` and `steps.sleepUntil`. `plan` validates the arguments, and is called only if the journal
+ * has no record of this sleep yet.
+ */
 export async function sleepStep(
   scheduler: StepScheduler,
   call: PendingCall,
@@ -22,8 +25,8 @@ export async function sleepStep(
     end: {},
     endedAt: record.untilMs!,
   })
-  // The end is stored only if a replay needs it: to know that the sleep ended out of order, or that a branch got past
-  // the sleep before it lost its race.
+  // The end of a sleep is stored only if a replay cannot infer it: when the sleep ended out of order with parallel
+  // steps (`rank`), or when it is in a race branch, which may have got past the sleep before it lost.
   if (frame.branch !== undefined || ended.rank !== undefined)
     await scheduler.write(() => scheduler.journal.write(name, ended))
 }
@@ -35,9 +38,11 @@ function hasSlept(
   branch: Branch | undefined,
 ): boolean {
   const lost = lostBranch(branch)
-  // A sleep without `kind` was stored by a release that recorded no ends of sleeps.
+  // In a branch that lost its race, the sleep did not end, or its end would be stored. The exception is a record
+  // without `kind`: it is from an earlier Dure version that never stored the ends of sleeps, so times are compared.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-  // A later step has started and needs compensation, so the sleep must have ended.
+  // A replay that only registers compensations is looking for a later step that has already begun, so this sleep must
+  // have ended.
   if (scheduler.isReplayOnly) return true
   return !isRacing(branch) && untilMs <= scheduler.nowMs()
 }

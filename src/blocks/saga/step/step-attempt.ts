@@ -11,7 +11,7 @@ interface Attempt {
   readonly name: string
   readonly record: StepRecord
   readonly run: (step: Step) => unknown
-  /** Runs a function in the context of the handler. */
+  /** Runs a function in the async context of this step's handler, so that steps that it calls count as nested. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
   readonly options: StepOptions
   /** Aborts when the saga is cancelled or has failed. */
@@ -45,7 +45,8 @@ export async function attemptStep(
     )
     return { failed }
   }
-  // A result that cannot be stored fails the step without a retry. It may have had its effect, so it is compensated.
+  // Encodes the handler's return value for the journal. A value that cannot be stored fails the step without a retry.
+  // The handler may have had its side effect, so the step is still compensated.
   const store = async (returned: unknown): Promise<StepEnd> => {
     try {
       const result = encodeResult(returned, `the result of the step ${name}`)

@@ -18,7 +18,7 @@ export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): 
 
 const stepFailures = new WeakSet<object>()
 
-/** Whether `resultOf` threw this for a stored failure, which every replay throws again. */
+/** Whether the error is a step's stored failure, as thrown by `resultOf`. Every replay throws such an error again. */
 export const isStepFailure = (error: unknown): boolean => stepFailures.has(error as object)
 
 /** Returns the stored result of a step, or throws its stored failure. */
@@ -63,10 +63,10 @@ export function encodeReturned(context: BlockContext, saga: string, returned: un
 
 interface StoredResult {
   readonly saga: string
-  /** Undefined for the result of the saga itself. */
+  /** The name of the step that returned the value. Undefined for the result of the saga itself. */
   readonly step?: string
   readonly returned: unknown
-  /** The value that readers get instead. */
+  /** The value as it is read back after being stored as JSON. */
   readonly decoded: unknown
 }
 

@@ -6,7 +6,10 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 
-/** Deletes the rows of a range in batches, for as long as the comparisons hold. Returns false once they do not. */
+/**
+ * Deletes the rows of a key range in batches. Each commit is conditional on `comparisons`. Returns false as soon as one
+ * of them fails.
+ */
 export async function deleteRows(
   store: KeyValueStore,
   range: KeyRange,

@@ -11,7 +11,8 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { deleteRows } from './delete-rows.ts'
 import { type Failure, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
 
-// The rows of `steps.jobs`. Any worker of the saga writes them, by compare-and-set on the state, without claiming the saga.
+// Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
+// outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
 
 /** Identifies one call of `steps.jobs`. The token is never reused, even if the saga's id is. */
 export interface FanOutId {
@@ -29,7 +30,7 @@ export interface FanOutState {
   /** A bitmap, in base64, of the jobs whose outcome was collected. */
   readonly collected: string
   readonly collectedCount: number
-  /** The first failure, unless `allSettled`. */
+  /** The first job failure, which fails the step. Never set with `allSettled`. */
   readonly failed?: Failure | undefined
   /** Whether the saga was sent the message that ends the step. */
   readonly isReported?: boolean | undefined
@@ -44,7 +45,10 @@ const outcomesKey = ({ saga, id, token }: FanOutId, first = ''): Uint8Array =>
 
 export const jobIdOf = ({ token }: FanOutId, index: number): string => `saga-${token}-${index}`
 
-/** The start of the callbacks of all jobs that sagas of this name have added. */
+/**
+ * Each job that `steps.jobs` adds carries a callback string, which identifies the step that gets its outcome. Returns
+ * the prefix that these strings share for all sagas of this name.
+ */
 export const callbackPrefix = (saga: string): string => `${saga}\0`
 
 export const callbackOf = ({ saga, id, token }: FanOutId, index: number): string =>
@@ -67,14 +71,14 @@ export const putState = (fanOut: FanOutId, state: FanOutState): Operation => ({
   value: utf8(JSON.stringify(state)),
 })
 
-/** One row holds the outcomes that were collected together. */
+/** Returns the write that stores a batch of job outcomes in one row. */
 export const putOutcomes = (fanOut: FanOutId, ends: readonly IndexedEnd[]): Operation => ({
   kind: 'put',
   key: outcomesKey(fanOut, `${ends[0]![0]}`),
   value: utf8(JSON.stringify({ ends })),
 })
 
-/** Returns undefined once the saga no longer waits for these jobs. */
+/** Reads the state row of a `steps.jobs` call. Returns undefined once the saga no longer waits for these jobs. */
 export async function readState(
   store: KeyValueStore,
   fanOut: FanOutId,
@@ -111,7 +115,10 @@ export async function readOutcomes(
   throw new DureError('corrupt', `${what} cannot be read: ${found} of ${count} are stored`)
 }
 
-/** Deletes the state, which stops the collection, and then the outcomes unless they are to be kept. */
+/**
+ * Cleans up after a `steps.jobs` call: deletes its state row, which stops workers from collecting job outcomes, and
+ * then the stored outcomes unless they are to be kept.
+ */
 export async function closeFanOut(
   store: KeyValueStore,
   fanOut: FanOutId,
@@ -121,7 +128,10 @@ export async function closeFanOut(
   if (!keepsOutcomes) await deleteRows(store, prefixRange(outcomesKey(fanOut)), [])
 }
 
-/** Deletes the rows of all fan-outs of a saga, the states first. Returns false if the comparisons no longer hold. */
+/**
+ * Deletes the rows of all `steps.jobs` calls of a saga, their state rows first. Each commit is conditional on
+ * `comparisons`; returns false if one of them fails.
+ */
 export async function deleteFanOuts(
   store: KeyValueStore,
   saga: string,
@@ -132,7 +142,7 @@ export async function deleteFanOuts(
   return (await deleteRows(store, range('a'), comparisons)) && deleteRows(store, range('b'), comparisons)
 }
 
-/** The set of the indexes in `FanOutState.collected`. */
+/** A set of job indexes, stored as the bitmap `FanOutState.collected`. */
 export class IndexSet {
   readonly #bits: Buffer
 

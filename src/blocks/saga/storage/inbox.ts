@@ -5,14 +5,14 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { DATA_BYTES_MAX, readRecord, rowKey } from './saga-rows.ts'
 
-/** The deduplication window: a message whose key is older than this many keys counts as new. */
+/** How many idempotency keys of recent messages a saga remembers. A message with an older key is not deduplicated. */
 const KEYS_MAX = 1_000
 
 export interface Message {
   readonly name: string
-  /** A copy, decoded from JSON, so that the sender cannot mutate it. */
+  /** The payload. It is a copy, decoded from JSON, so that the sender cannot mutate it. */
   readonly data?: unknown
-  /** The send time, by the sender's clock. A message without it meets every deadline. */
+  /** The send time, by the sender's clock. A message without one is never too late for a step's deadline. */
   readonly sentAt?: number | undefined
 }
 
@@ -28,13 +28,19 @@ export interface Inbox {
   readonly cancel?: string
 }
 
-/** Extra space for the completion messages of child sagas, so that a full inbox does not block them. */
+/**
+ * Extra bytes that an inbox may use for the completion messages of child sagas, so that a full inbox does not block
+ * them.
+ */
 const ENDS_BYTES_MAX = 40_000
 
 /** The name of the message that reports the end of a child saga. `run.send` rejects such names. */
 export const endMessage = (step: string): string => `\0${step}`
 
-/** Sent instead of an outcome that is too large for a message. The parent then reads the child's `end` row. */
+/**
+ * The message that a child saga sends to its parent when its outcome is too large for a message. The parent then reads
+ * the outcome from the child's `end` row.
+ */
 export const endReference = { isKept: true } as const
 
 export const isEndReference = (data: unknown): boolean =>

@@ -4,7 +4,10 @@ import type { Version } from '../../../ports/key-value/version.ts'
 const BYTES_MAX = 16 << 20
 /** Estimated memory of a row's map entry and objects. */
 const ROW_OVERHEAD_BYTES = 256
-/** A shorter journal is cheap to read, and many of them would evict the long ones. */
+/**
+ * The minimum number of rows for a journal to be cached. Shorter journals are cheap to read, and many of them would
+ * evict the long ones.
+ */
 const ROWS_MIN = 8
 
 export interface JournalRow {
@@ -12,7 +15,7 @@ export interface JournalRow {
   readonly version: Version
 }
 
-/** The stored journal of a saga when its run row had the version `runVersion`. */
+/** A cached copy of a saga's journal, taken when the saga's state row (its run row) had the version `runVersion`. */
 export interface JournalSnapshot {
   readonly runVersion: Version
   readonly input: Uint8Array
@@ -21,12 +24,12 @@ export interface JournalSnapshot {
 }
 
 /**
- * The journals of the sagas that a worker has suspended most recently, so that a saga that loops does not read its whole
- * history on each wake.
+ * The journals of the sagas that a worker has suspended most recently, so that a saga that loops does not read its
+ * whole history on each wake.
  *
- * A snapshot is current if two conditions hold. The run row still has `runVersion`: an operator's change rewrites that
- * row, and so does every release by a worker. And the claim is the first since that release: a worker that lost its claim
- * may have written steps without writing the run row.
+ * A snapshot is current if two conditions hold. The saga's state row (run row) still has `runVersion`: an operator's
+ * change rewrites that row, and so does every release by a worker. And the claim is the first since that release: a
+ * worker that lost its claim may have written steps without writing the run row.
  */
 export class JournalCache {
   /** The cached journals, in insertion order. */
@@ -50,8 +53,8 @@ export class JournalCache {
   }
 
   /**
-   * Removes the snapshot, and returns it if this claim is the first since the saga was enqueued. `Journal.open` checks
-   * the version of the run row.
+   * Removes the saga's cached journal, and returns it only if no other worker has claimed the saga since it was
+   * enqueued (`attempt` is 1). `Journal.open` then checks that the saga's state row is unchanged too.
    */
   take(id: string, attempt: number): JournalSnapshot | undefined {
     const snapshot = this.#entries.get(id)?.snapshot

@@ -34,12 +34,15 @@ import {
   stepOf,
 } from './saga-rows.ts'
 
-/** A saga that this worker has claimed. `claim` compares its queue row, and so acts as the fencing token. */
+/**
+ * A saga that this worker has claimed. `claim` is a comparison on the version of the saga's queue row. Every write
+ * includes it, so it acts as the fencing token.
+ */
 export interface ClaimedSaga {
   readonly saga: string
   readonly id: string
   readonly claim: Comparison
-  /** Returns the operations that end the claim, and free the slot of the saga's key. */
+  /** Returns the operations that end the claim, and free the saga's slot in the `perKey` concurrency limit. */
   readonly leave: () => readonly Operation[]
   /** Aborts when the claim may have been lost, or with a `closed` error when the worker gives it up. */
   readonly signal: AbortSignal
@@ -48,8 +51,9 @@ export interface ClaimedSaga {
 }
 
 /**
- * The stored progress of a claimed saga. Each write compares the claim, which fences off previous workers, and the row
- * that it replaces, so that a write that commits after its timeout cannot overwrite a newer one.
+ * The stored progress of a saga that this worker has claimed. Each write is conditional on the claim, which fences off
+ * previous workers. It is also conditional on the version of the row that it replaces, so that a write that commits
+ * after its timeout cannot overwrite a newer one.
  */
 export class Journal {
   readonly #context: BlockContext
@@ -61,9 +65,12 @@ export class Journal {
   input: Uint8Array = utf8('{}')
   #run: { readonly record: RunRecord; readonly version: Version }
   #inbox: StoredInbox
-  /** The version of this worker's last write of the run row, including the write that released the claim. */
+  /** The version of this worker's last write of the saga's state row, including the write that released the claim. */
   #writtenRunVersion: Version | undefined
-  /** Commits that are in flight or have thrown. The store may have rows of theirs that `#rows` lacks. */
+  /**
+   * The number of commits that are in flight or have thrown. While it is not zero, the store may have rows that `#rows`
+   * lacks, so the journal must not be cached.
+   */
   #unconfirmedCommits = 0
 
   private constructor(
@@ -79,8 +86,8 @@ export class Journal {
   }
 
   /**
-   * Creates the journal of a saga that was started and claimed in one commit. All its rows have the version of the
-   * claim.
+   * Creates the in-memory journal of a saga that was started and claimed in one commit, without reading the store. That
+   * commit wrote all its rows, so they have the same version as the claim.
    */
   static ofNew(context: BlockContext, claimed: ClaimedSaga, run: RunRecord, input: Uint8Array): Journal {
     const inbox = emptyInbox(claimed.saga, claimed.id)
@@ -90,8 +97,8 @@ export class Journal {
   }
 
   /**
-   * Reads the journal from the store, or from `cached` if the run row has not changed since. Returns undefined if the
-   * saga was removed.
+   * Reads the journal from the store, or from `cached` if the saga's state row has not changed since it was cached.
+   * Returns undefined if the saga was removed.
    */
   static async open(
     context: BlockContext,
@@ -124,7 +131,10 @@ export class Journal {
     return journal
   }
 
-  /** The deletions compare the run row, so a delayed one cannot delete a step of the new generation. */
+  /**
+   * Deletes the steps that remain from before `continueAsNew`. The deletions are conditional on the version of the
+   * saga's state row, so a delayed one cannot delete a step that was written after the restart.
+   */
   async #deleteStaleSteps(): Promise<void> {
     const { saga, id, claim } = this.claimed
     const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
@@ -142,7 +152,7 @@ export class Journal {
     this.#rows.set(name, row)
   }
 
-  /** The stored rows after `release`. Undefined if the outcome of a write is not known. */
+  /** Returns the journal's rows for caching, after `release`. Undefined if the outcome of a write is not known. */
   snapshot(): JournalSnapshot | undefined {
     if (this.#unconfirmedCommits > 0 || this.#writtenRunVersion === undefined) return undefined
     return { runVersion: this.#writtenRunVersion, input: this.input, rows: this.#rows }
@@ -160,7 +170,7 @@ export class Journal {
   async readInbox(): Promise<void> {
     const { saga, id, signal } = this.claimed
     const stored = await this.#context.store.get(this.#inbox.key, { signal })
-    // The responses to two reads may arrive out of order.
+    // Keep the newer version of the inbox, because the responses to two reads may arrive out of order.
     if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
   }
 
@@ -174,8 +184,8 @@ export class Journal {
   }
 
   /**
-   * Stores a step and removes its message from the inbox atomically; without `message`, the step has timed out. Returns
-   * false if the inbox has changed, in which case `inbox` is up to date.
+   * Stores a step's record and removes `message` from the inbox atomically. Without `message`, it stores that the wait
+   * has timed out. Returns false, and writes nothing, if the inbox has changed; `this.inbox` is then refreshed.
    */
   async take(name: string, record: StepRecord, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)
@@ -223,8 +233,8 @@ export class Journal {
   }
 
   /**
-   * Commits under the claim. `own` is a row that only the claiming worker writes. Returns undefined if `inbox` has
-   * changed.
+   * Commits `operations` if this worker still has its claim on the saga. `own` is the expected version of a row that
+   * only the claiming worker writes. Returns the new version, or undefined if the comparison `inbox` failed.
    */
   async #commit(
     own: Comparison,
@@ -242,7 +252,8 @@ export class Journal {
       if (result.committed) return result.version
       const [claimed, found] = result.found
       if (claimed !== claim.version) throw claimLost(this.claimed)
-      // An earlier attempt committed and its response was lost: no other process writes this row.
+      // The row has changed, and no other process writes it. So an earlier attempt of this commit succeeded, and only
+      // its response was lost.
       if (isRetry && found !== own.version) return found
       assert(found === own.version, 'only the worker that has claimed a saga writes its journal')
       await this.readInbox()

@@ -33,7 +33,8 @@ function readableRun(stored: { readonly value: Uint8Array }): RunRecord | undefi
   try {
     return readRun(stored, 'the saga')
   } catch {
-    // The caller already reports this error. The malformed row is left unchanged, so that an operator can repair it.
+    // The error is not rethrown, because the caller already reports it. The malformed row is left unchanged, so that an
+    // operator can repair it.
     return undefined
   }
 }

@@ -5,14 +5,19 @@ import { type Message, putInbox } from './inbox.ts'
 import type { Journal } from './journal.ts'
 import { type RunRecord, rowKey } from './saga-rows.ts'
 
-/** The steps that fit into the commit that continues a saga, beside an input and an inbox of the maximum size. */
+/**
+ * The maximum number of old steps that the commit of `continueAsNew` deletes itself. It leaves room in that commit for
+ * an input and an inbox of the maximum size.
+ */
 const STEPS_PER_COMMIT = 32
 
 /**
- * Continues a claimed saga as new: one commit stores the input, and releases the claim, which fences off delayed writes
- * of the old steps. A journal that is too long for that commit, or has fan-outs, is deleted by the next worker (`Journal.open`).
+ * Restarts a claimed saga for `continueAsNew`. One commit stores the new input, deletes the old steps and releases the
+ * claim, which fences off delayed writes of those steps. If there are too many steps for that commit, or any
+ * `steps.jobs` step, the next worker deletes them instead (`Journal.open`).
  *
- * Returns false if the saga was cancelled first. Messages that arrive meanwhile repeat only the commit, not the replay.
+ * Returns false if the saga was cancelled first. If a message arrives meanwhile, only the commit is retried; the saga
+ * function is not replayed.
  */
 export async function startNextGeneration(
   { runtime }: BlockContext,
@@ -42,7 +47,10 @@ export async function startNextGeneration(
   return false
 }
 
-/** The messages that only the journal has: a branch received them, and did not win its race. */
+/**
+ * Returns the messages that a branch of `steps.race` received without winning, and that no other step has consumed.
+ * They are no longer in the inbox, so they would be lost with the journal.
+ */
 function returnedMessages({ steps }: Journal): readonly Message[] {
   const taken = new Set([...steps.values()].flatMap(({ takenFrom = [] }) => takenFrom))
   const hasWon = ([race, key]: readonly [string, string]): boolean => {
@@ -63,7 +71,10 @@ function returnedMessages({ steps }: Journal): readonly Message[] {
     }))
 }
 
-/** Puts the returned messages back into the inbox, and drops those that report to a step of the old generation. */
+/**
+ * Builds the inbox with which a saga restarts after `continueAsNew`. It adds the messages that losing race branches
+ * gave back (`returned`), and drops the completion messages of child sagas and jobs that belong to old steps.
+ */
 function carryOver({ inbox, claimed: { saga, id } }: Journal, returned: readonly Message[]): Operation[] {
   const kept = inbox.messages.filter(({ name }) => !name.startsWith('\0'))
   if (returned.length === 0 && kept.length === inbox.messages.length) return []

@@ -9,13 +9,16 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 
-/** `run`: the state of a saga; `log`: its input and its steps; `in`: its inbox; `end`: its result; `fan`: see `fan-out.ts`. */
+/**
+ * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
+ * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`).
+ */
 type Part = 'end' | 'fan' | 'in' | 'log' | 'run'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
 const STEP_BYTES_MAX = 384
-/** Step keys must be valid idempotency keys, which have this limit. */
+/** The maximum length of a step's idempotency key. It is the limit that Dure sets for all idempotency keys. */
 const KEY_CHARACTERS_MAX = 128
 /** Maximum size of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
@@ -34,9 +37,11 @@ export interface RunRecord {
   readonly startedAt: number
   /** When a worker may claim the saga. It is part of the key of the queue row. */
   readonly dueAt: number
-  /** The key for round-robin and the `perKey` limits. */
+  /**
+   * The saga's fairness key, such as a tenant: workers serve keys round-robin, and apply the `perKey` limits to each.
+   */
   readonly group?: string | undefined
-  /** Orders the sagas of a key that started in the same millisecond. */
+  /** The tie-breaker between sagas that have the same fairness key and started in the same millisecond. */
   readonly order?: number | undefined
   /** The steps that the saga waits for until `dueAt`. */
   readonly waitsFor?: readonly string[]
@@ -56,11 +61,11 @@ export interface RunRecord {
   readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
-  /** How often the saga has continued as new. */
+  /** How many times the saga has restarted with `steps.continueAsNew`. */
   readonly generation?: number | undefined
-  /** Whether the journal still has rows of the previous generation. The next worker deletes them first. */
+  /** Whether the journal still has steps from before the last `continueAsNew`. The next worker deletes them first. */
   readonly hasStaleSteps?: true | undefined
-  /** The span that started it, as `traceparent`: its steps belong to that trace. */
+  /** The span that started the saga, as a W3C `traceparent`. The saga's steps belong to that trace. */
   readonly trace?: string
 }
 
@@ -79,8 +84,8 @@ export interface StepRecord {
   readonly beganAt: number
   readonly endedAt?: number
   /**
-   * Orders its completion where `endedAt` does not: another step ended in the same millisecond, or by a clock that was
-   * ahead.
+   * The sort key for the order in which parallel steps completed. It is stored only when `endedAt` would give the wrong
+   * order: another step ended in the same millisecond, or was timed by a clock that was ahead.
    */
   readonly rank?: number
   /** The number of failed attempts. */
@@ -99,20 +104,23 @@ export interface StepRecord {
   readonly kind?: 'sleep'
   /** The step whose handler called this one. */
   readonly inside?: string
-  /** The locks that the function held around it. A replay has to take them to get here. */
+  /** The locks that the saga function held when it called this step. A replay must acquire them to reach the step. */
   readonly locks?: readonly string[]
-  /** When its message was sent, or its deadline passed. `endedAt` is when a worker noticed. */
+  /**
+   * For a step that waits for a message: when the message was sent, or the deadline passed. `endedAt` is when a worker
+   * noticed.
+   */
   readonly occurredAt?: number | undefined
-  /** In a race: how late it began because no worker was running. */
+  /** For a step in a branch of `steps.race`: how late the step began because no worker was running. */
   readonly lagMs?: number | undefined
   /**
-   * In a race: the name of the message that it received. If one of these branches loses, the message can be received
-   * again.
+   * For a step in a branch of `steps.race`: the name of the message that it received, and the enclosing branches. If
+   * one of these branches loses, another step can receive the message.
    */
   readonly received?:
     | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
     | undefined
-  /** The steps in losing branches whose messages this one took. */
+  /** The steps in losing branches of `steps.race` that had received a message which this step then consumed. */
   readonly takenFrom?: readonly string[]
   readonly jobs?: JobsRecord
 }
@@ -123,7 +131,7 @@ export interface JobsRecord {
   /** Makes the ids of the jobs and the keys of the fan-out's rows unique. */
   readonly token: string
   readonly count: number
-  /** How many of the jobs exist. */
+  /** How many of the `count` jobs have been added to the queue so far. */
   readonly added: number
   readonly allSettled: boolean
   /** Where the outcomes are once all jobs have ended: in the step's result, or still in the rows of the fan-out. */
@@ -169,7 +177,10 @@ export function fitKey(key: string): string {
   return `${key.slice(0, KEY_CHARACTERS_MAX - hash.length - 1).toWellFormed()}~${hash}`
 }
 
-/** Keeps the steps of one generation apart from those of the same name in the others. */
+/**
+ * Appends the number of restarts by `continueAsNew` to a name, so that the idempotency keys and child ids of steps
+ * differ from those before the restart.
+ */
 const withGeneration = (name: string, generation = 0): string =>
   generation === 0 ? name : `${name}#${generation}`
 
@@ -201,11 +212,15 @@ export const logRange = (saga: string, id: string): KeyRange => prefixRange(rowK
 
 export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 
-/** No worker reads the queue of stuck sagas. It exists so that they can be counted. */
+/**
+ * The suffix in the name of the queue that holds stuck sagas. No worker reads that queue; it exists so that they can be
+ * counted.
+ */
 const STUCK = 'stuck'
 
 /**
- * The `+` keeps it apart from application queues. Each version has its own queue, so a worker claims only its version.
+ * Returns the name of a saga's internal job queue. The `+` prevents a collision with application queues. Each version
+ * has its own queue, so that a worker claims only sagas of its version.
  */
 export const queueOf = (saga: string, version: number): string => `+${saga}:${version}`
 
@@ -235,7 +250,7 @@ export function jobOfSaga(
   return { queue: queueOf(saga, version), job: { ...job, group, order } }
 }
 
-/** The first operation writes the saga's queue row. */
+/** Returns the operations that add a saga to its job queue. The first one writes the queue row. */
 export function enqueueSaga(saga: string, id: string, position: QueuePosition, nowMs: number): Operation[] {
   const { queue, job } = jobOfSaga(saga, id, position, nowMs)
   return enqueue(queue, job)

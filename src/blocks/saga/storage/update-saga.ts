@@ -45,8 +45,8 @@ type Decide<Value> = (
 type Commit = (changes: Changes) => boolean | Promise<boolean>
 
 /**
- * Updates a saga without claiming it, by optimistic concurrency control. The commit also compares the queue row, which
- * changes when a worker claims the saga. Returns undefined if the saga does not exist.
+ * Updates a saga without claiming it, by optimistic concurrency control. The commit is also conditional on the saga's
+ * queue row, which changes when a worker claims the saga. Returns undefined if the saga does not exist.
  */
 async function updateSaga<Value>(
   { store, runtime }: BlockContext,
@@ -65,7 +65,7 @@ async function updateSaga<Value>(
     const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
     const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
     const at = rows.findIndex(({ exists }) => exists)
-    // The queue row has moved since the state was read.
+    // The saga's queue row is not where its state says, so the saga changed between the two reads. Read again.
     if (at === -1) continue
     const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
     const inbox = readInbox(saga, id, storedInbox!)
@@ -123,7 +123,7 @@ export async function sendMessage(
     readonly key: string | undefined
     readonly hasTimestamp?: boolean
     readonly generation?: number
-    /** Replaces the commit, for a caller that makes the changes part of its own. */
+    /** Replaces the function that commits the update, so that a caller can include the changes in its own commit. */
     readonly commit?: Commit
   },
 ): Promise<boolean> {
@@ -219,7 +219,8 @@ export async function skipStep(
     if (isUndoing ? record.undo !== 'asked' : record.end !== undefined) return [undefined, false]
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
-    // `untilMs` is all that a worker of an earlier release reads of a sleep.
+    // `untilMs` is set to now because workers of earlier Dure versions ignore the `end` of a sleep, and read only that
+    // field.
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
     const next: StepRecord = isUndoing ? { ...record, undo: 'done' } : { ...record, ...ended }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }

@@ -2,17 +2,18 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { RunRecord } from '../storage/saga-rows.ts'
 
 /**
- * A saga that a local worker claims in the commit that starts it, until the worker first releases it. The worker need
- * not read the rows that this process has just written, and the caller of `start` need not watch the store for the
- * result. This is only a cache: the store has all of the state.
+ * The in-memory state of a saga that a worker in this process claimed in the same commit that started it. It is kept
+ * until the worker first releases the saga. With it, the worker need not read the rows that this process has just
+ * written, and the caller of `start` need not watch the store for the result. It is only a cache: the store has all of
+ * the state.
  */
 export class EagerStart {
   readonly run: RunRecord
   /** The input, as JSON. */
   readonly input: Uint8Array
   /**
-   * The payload of the job. Its identity distinguishes this saga from an older one with the same id that the worker may
-   * claim meanwhile.
+   * The empty payload of the saga's job, used as an identity token. Comparing it by reference distinguishes this saga
+   * from an older one with the same id that the worker may claim meanwhile.
    */
   readonly ticket: Uint8Array = new Uint8Array()
   mayHaveMessages = false
@@ -26,8 +27,9 @@ export class EagerStart {
   }
 
   /**
-   * Resolves when the worker releases the saga, with its `end` row if it has ended. Undefined once the end is being
-   * written, because from then on another process may have cancelled the completed saga.
+   * A promise that resolves when the worker releases the saga, with the encoded result (`end` row) if it has ended.
+   * Undefined once the worker has begun to store the result: from then on another process may cancel the completed
+   * saga, so the caller must read the store.
    */
   get released(): Promise<Uint8Array | undefined> | undefined {
     return this.#isEnding ? undefined : this.#released.promise

@@ -25,11 +25,20 @@ import {
 import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
-/** Leaves room in the last commit for the `end`, `in` and `run` rows and the queue row. */
+/**
+ * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
+ * four other rows: result, inbox, state and queue row.
+ */
 const ROWS_PER_COMMIT = limits.commitOperationsMax - 4
-/** A larger outcome is not sent to the parent, which reads it from the child's `end` row instead. */
+/**
+ * The largest outcome of a child saga that is sent to its parent in a message. The parent reads a larger one from the
+ * child's `end` row.
+ */
 const MESSAGE_BYTES_MAX = 1_000
-/** The average interval between scans, which also find the sagas that ended in other processes. */
+/**
+ * The average interval between scans of the queue of ended sagas. Periodic scans also find the sagas that ended in
+ * other processes.
+ */
 const SCAN_INTERVAL_MS = 10_000
 const REPORTED_MAX = 100_000
 
@@ -39,8 +48,8 @@ interface EndedSaga extends Comparison {
 }
 
 /**
- * Notifies the parents of ended sagas, and removes ended sagas after their retention. This needs no claim, because each
- * commit compares the saga's queue row.
+ * Notifies the parents of ended sagas, and removes ended sagas after their retention. Any worker may do this without
+ * claiming the saga, because each commit is conditional on the version of the saga's queue row.
  */
 export class EndedSagas {
   readonly #context: BlockContext
@@ -48,7 +57,7 @@ export class EndedSagas {
   readonly #keepMs: number
   readonly #onTrouble: OnTrouble | undefined
   readonly #task: SagaTask
-  /** Keys of the rows whose failure was reported. */
+  /** The keys of the queue rows for which an error has been reported, so that it is not reported on every scan. */
   readonly #reported = new Set<string>()
   #waiting = new AbortController()
 
@@ -79,7 +88,7 @@ export class EndedSagas {
     })
   }
 
-  /** Scans again without waiting for the interval. */
+  /** Starts the next scan for ended sagas now, without waiting for the interval. */
   wake(): void {
     this.#waiting.abort()
   }
@@ -152,19 +161,24 @@ export class EndedSagas {
     return !mayNeedIt || readStep(record!, `the step ${step}`).end !== undefined
   }
 
-  /** Deletes the queue row last, so that another process can finish an interrupted removal. */
+  /**
+   * Deletes all rows of an ended saga. Its queue row goes last, so that another process can find the saga and finish an
+   * interrupted removal.
+   */
   async #remove({ id, key, version }: EndedSaga): Promise<void> {
     const { store } = this.#context
     const steps: Operation[] = []
     let mayHaveFanOuts = false
     for await (const row of store.range(logRange(this.#saga, id))) {
       steps.push({ kind: 'delete', key: row.key })
-      // Search the raw text instead of parsing it, so that a malformed row does not stop the removal.
+      // Detect `steps.jobs` steps, which have additional rows to delete. Search the raw text instead of parsing it, so
+      // that a malformed row does not stop the removal.
       mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
     }
     let queueRow = { key, version }
     if (steps.length > ROWS_PER_COMMIT || mayHaveFanOuts) {
-      // Marking the row as claimed prevents a cancellation while the journal is partly deleted.
+      // The removal takes several commits. Mark the queue row as claimed first, so that the saga cannot be cancelled
+      // and compensated from a partly deleted journal.
       const by = { session: '', worker: '' }
       const value = encodeJob({ id, addedAt: 0, begun: 0, by }, utf8(''))
       const marked = await store.commit({

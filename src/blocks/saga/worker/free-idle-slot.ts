@@ -3,11 +3,11 @@ import { logOf } from '../../core/monitor.ts'
 import type { Execution } from '../execution/execution.ts'
 import type { Journal } from '../storage/journal.ts'
 
-/** A function that waits for this long outside any step gives up its concurrency slot. */
+/** How long a saga function may wait outside any step before its worker's concurrency slot is given to another saga. */
 const IDLE_MS = 5_000
 /**
- * Replaces `IDLE_MS` for a replay that only registers compensations. If the code no longer registers one of them, that
- * replay hangs until its timeout.
+ * How long a replay that only registers compensations may wait outside any step before its concurrency slot is freed.
+ * It is short because, if the code no longer registers one of the compensations, that replay hangs until its timeout.
  */
 const REPLAY_IDLE_MS = 100
 

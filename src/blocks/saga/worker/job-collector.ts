@@ -24,9 +24,15 @@ import { NEVER, type StepEnd } from '../storage/saga-rows.ts'
 import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
-/** No row changes when the worker of a pending result dies, so its session is polled. */
+/**
+ * The polling interval while a job has completed but its worker has not stored the result yet. A watch is not enough:
+ * no row changes if that worker dies, so its session must be checked.
+ */
 const PENDING_POLL_MS = 1_000
-/** The longest pause after a conflict with another worker. Pausing lets that worker continue the collection alone. */
+/**
+ * The longest pause after a commit has conflicted with another worker that collects the same job outcomes. Pausing lets
+ * that worker continue alone.
+ */
 const CONFLICT_PAUSE_MS_MAX = 200
 const REPORTED_MAX = 10_000
 
@@ -39,8 +45,9 @@ const hasEnded = ({ failed, count, collectedCount }: FanOutState): boolean =>
   failed !== undefined || collectedCount === count
 
 /**
- * Moves the outcomes of the jobs that sagas have added from their queues to the sagas, and wakes a saga once its step can
- * end. The worker of a job cannot do that: it ends the job without a read, and may have no access to the saga.
+ * Moves the outcomes of the jobs that `steps.jobs` has added from their queues to the saga's rows, and wakes the saga
+ * once that step can end. The worker that ran a job cannot do this, because it completes jobs without reading the
+ * store, and may have no permission to access the saga.
  */
 export class JobCollector {
   readonly #context: BlockContext
@@ -56,7 +63,7 @@ export class JobCollector {
     this.#signal = signal
   }
 
-  /** Starts to collect from all queues that sagas of this name have used. */
+  /** Starts collecting job outcomes from every queue to which sagas of this name have added jobs. */
   async discover(): Promise<void> {
     const sources = prefixRange(sourceKey(this.#definition.name))
     for await (const { key } of this.#context.store.range(sources, { signal: this.#signal }))
@@ -74,7 +81,7 @@ export class JobCollector {
     void task.loop(this.#signal, () => this.#follow(queue, task))
   }
 
-  /** Collects whenever a job of the queue ends, until the watch ends or a request fails. */
+  /** Watches a queue, and collects job outcomes whenever a job ends, until the watch ends or a request fails. */
   async #follow(queue: string, task: SagaTask): Promise<void> {
     const { store, runtime } = this.#context
     const stopped = new AbortController()
@@ -103,7 +110,10 @@ export class JobCollector {
       if (result.status === 'rejected' && !hasCode(result.reason, 'aborted')) throw result.reason
   }
 
-  /** Returns how long the next pass may wait if no job ends. */
+  /**
+   * Collects all job outcomes that are waiting in the queue. Returns how long to wait before the next pass if no
+   * further job ends.
+   */
   async #collectAll(queue: string): Promise<number> {
     const { store, runtime } = this.#context
     let delayMs = NEVER
@@ -129,7 +139,10 @@ export class JobCollector {
     return delayMs
   }
 
-  /** A saga with a malformed row must not block the others. Its outcomes stay in the queue. */
+  /**
+   * Collects the job outcomes for one saga, and reports a malformed row instead of throwing, so that this saga does not
+   * block the others. Its outcomes then stay in the queue.
+   */
   async #collectOrReport(queue: string, callbacks: readonly Callback[]): Promise<boolean> {
     const fanOut = parseCallback(callbacks[0]!.callback)
     try {
@@ -144,7 +157,10 @@ export class JobCollector {
     }
   }
 
-  /** Collects outcomes of one fan-out. Returns false if another worker got in between. */
+  /**
+   * Moves job outcomes of one `steps.jobs` call from the queue to the saga's rows, and notifies the saga if the step
+   * can end. Returns false if the commit conflicted with another worker's.
+   */
   async #collect(queue: string, fanOut: FanOutId, callbacks: readonly Callback[]): Promise<boolean> {
     const { store } = this.#context
     const removals = callbacks.map(({ key }): Operation => ({ kind: 'delete', key }))
@@ -152,7 +168,8 @@ export class JobCollector {
     if (found === undefined) return (await store.commit({ operations: removals })).committed
     const { next, ends, lost } = withOutcomes(found.state, { queue, fanOut }, callbacks)
     const mustReport = hasEnded(next) && !next.isReported
-    // One row stays in the queue until the saga has the message, so that another worker sends it if this one dies.
+    // Keep one outcome row in the queue until the saga has been notified that its jobs have ended. If this worker dies
+    // first, another one finds that row and sends the notification.
     const last = mustReport ? removals.splice(0, 1) : []
     const outcomes = ends.length === 0 || next.failed !== undefined ? [] : [putOutcomes(fanOut, ends)]
     const result = await store.commit({
@@ -183,15 +200,15 @@ export class JobCollector {
       ).committed
     )
       return true
-    // The state row has changed, usually because the saga has closed the fan-out. Then only the last row is left to
-    // delete.
+    // The fan-out's state row has changed, usually because the saga has finished the step and deleted it. In that case,
+    // only the outcome row that was kept in the queue remains to be deleted.
     return (
       (await readState(store, fanOut)) === undefined && (await store.commit({ operations: last })).committed
     )
   }
 }
 
-/** Adds the outcomes that the state does not have yet. */
+/** Merges newly finished jobs into the state of a `steps.jobs` call, and skips those that it has already counted. */
 function withOutcomes(
   state: FanOutState,
   { queue, fanOut }: { readonly queue: string; readonly fanOut: FanOutId },

@@ -14,7 +14,10 @@ import { enqueueSaga, readRun, rowKey } from '../storage/saga-rows.ts'
 export const LOSS_CAUSES =
   'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
 
-/** A worker's claim on one saga. The job worker does not complete its job: the journal moves the queue row. */
+/**
+ * A worker's claim on one saga, which it got by claiming the saga's job. The job worker never completes that job:
+ * instead, `Journal` moves the job's queue row when the saga is suspended or ends.
+ */
 export class SagaClaim implements ClaimedSaga {
   readonly saga: string
   readonly id: string
@@ -67,7 +70,9 @@ export class SagaClaim implements ClaimedSaga {
     this.#end.resolve()
   }
 
-  /** Aborts the running steps, and enqueues the saga for other workers without waiting for them. Never rejects. */
+  /**
+   * Aborts the running steps and, without waiting for them to stop, enqueues the saga for other workers. Never rejects.
+   */
   async release(reason: DureError): Promise<void> {
     this.#isReleasing = true
     this.#controller.abort(reason)
@@ -92,8 +97,9 @@ export class SagaClaim implements ClaimedSaga {
   }
 
   /**
-   * The run row is read from the store, because a write of the journal may be in flight. It is rewritten unchanged,
-   * which invalidates the journals that other workers have cached.
+   * Returns the saga to its queue. Its state row is read from the store instead of from memory, because a write of the
+   * journal may be in flight. The row is rewritten unchanged: the new version invalidates the journals that other
+   * workers have cached.
    */
   async #enqueue(): Promise<void> {
     const { store, runtime } = this.#context

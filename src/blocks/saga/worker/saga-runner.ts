@@ -41,7 +41,10 @@ import { findNondeterminism } from './nondeterminism.ts'
 import { LOSS_CAUSES, SagaClaim } from './saga-claim.ts'
 import { SagaTask } from './saga-task.ts'
 
-/** After this many lost claims in a row the saga is stuck, because it may be what crashes its workers. */
+/**
+ * How many workers in a row may lose their claim on a saga before it is marked as stuck. The saga itself may be what
+ * crashes them.
+ */
 const LOST_CLAIMS_MAX = 20
 const WAITS_SHOWN_MAX = 5
 /** How long a replay may take to reach the steps that need compensation. */
@@ -72,7 +75,7 @@ export class SagaRunner {
   /** The current executions, by saga id. */
   readonly #running = new Map<string, Execution>()
   readonly #eagerStarts = new Map<string, EagerStart>()
-  /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
+  /** The sagas that this worker has claimed, including idle ones that no longer count towards its concurrency limit. */
   readonly #claims = new Map<ClaimedSaga, SagaClaim>()
   readonly #journals = new JournalCache()
   readonly #writing: SagaTask
@@ -86,8 +89,8 @@ export class SagaRunner {
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(this.#closing.signal)
-    // The watch ends when the store is closed. The timer of the scan for ended sagas must not keep the process alive
-    // then.
+    // The watch on the inboxes ends when the store is closed. Then also stop the periodic scan for ended sagas, so that
+    // its timer does not keep the process alive.
     void this.#listen().then(() => this.#closing.abort())
   }
 
@@ -127,7 +130,10 @@ export class SagaRunner {
     }
   }
 
-  /** See `EagerStart.released`. Undefined unless `start` has claimed the saga and it still runs here. */
+  /**
+   * Returns a promise that resolves when this worker releases the saga (see `EagerStart.released`). Undefined unless
+   * the saga was claimed by `start` and still runs in this worker.
+   */
   released(id: string): EagerStart['released'] {
     return this.#eagerStarts.get(id)?.released
   }
@@ -138,8 +144,8 @@ export class SagaRunner {
   }
 
   /**
-   * Watches the inboxes, and notifies the sagas that run here. A suspended saga is made due by the sender of the
-   * message instead.
+   * Watches the inboxes, and notifies the sagas that are running in this worker of new messages. Suspended sagas need
+   * no notification, because the sender of a message makes them due in the queue.
    */
   #listen(): Promise<void> {
     const { signal } = this.#closing
@@ -168,7 +174,7 @@ export class SagaRunner {
     void this.#running.get(id)?.onMessage()
   }
 
-  /** The job handler. The job worker frees the concurrency slot when it resolves. */
+  /** Runs a claimed saga. This is the handler of the job worker, which frees the concurrency slot when it resolves. */
   run(job: Job<unknown>): Promise<void> {
     const claimed = new SagaClaim(this.#context, this.#definition.name, job, this.#writing)
     this.#claims.set(claimed, claimed)
@@ -179,8 +185,8 @@ export class SagaRunner {
   }
 
   /**
-   * Never rejects. After an error of the store it restarts from the journal, for as long as this worker holds the
-   * claim.
+   * Runs a claimed saga until it is released. After an error of the store, it reads the journal again and restarts, for
+   * as long as this worker holds the claim. Never rejects.
    */
   async #work(claimed: SagaClaim, job: Job<unknown>): Promise<void> {
     const found = this.#eagerStarts.get(job.id)
@@ -208,13 +214,16 @@ export class SagaRunner {
         },
       )
     } catch (error) {
-      // After a permanent error, the next worker that claims the saga reports it.
+      // Only a lost claim is logged here. A permanent error is reported by the next worker that claims the saga.
       if (isLost(error)) claimed.logLoss(error)
     }
     if (eager !== undefined) this.#forget(job.id, eager)
   }
 
-  /** Throws the errors of the store. Any other error makes the saga stuck. */
+  /**
+   * Opens the saga's journal, and runs the saga from there. Errors of the store are rethrown for a retry; any other
+   * error marks the saga as stuck.
+   */
   async #resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
     let journal = known
     try {
@@ -236,7 +245,8 @@ export class SagaRunner {
   async #runOnce(journal: Journal): Promise<boolean> {
     if (journal.run.phase === 'undoing') return this.#compensate(journal, undefined)
     const { replaysEachStep } = this.#definition
-    // A nested step is not called again once its outer step is recorded.
+    // The recorded steps that a deterministic replay must call again. Nested steps are left out: once the outer step is
+    // recorded, its handler does not run, so it does not call them.
     const recorded = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
     const execution = this.#newExecution(journal, {
       isStepwise: replaysEachStep,
@@ -289,7 +299,8 @@ export class SagaRunner {
   }
 
   /**
-   * The function must call all recorded steps again, and a replay of the complete journal must return the same result.
+   * Checks that the saga function is deterministic: it must call all recorded steps again, and a replay of the complete
+   * journal must return the same result.
    */
   async #checkDeterminism(
     journal: Journal,
@@ -346,8 +357,8 @@ export class SagaRunner {
   }
 
   /**
-   * Replays the function until it has registered every compensation that is needed. `failed` is the error that stopped
-   * it earlier.
+   * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
+   * stops the replay before that, it is returned as `failed`.
    */
   async #replay(journal: Journal): Promise<Replayed> {
     const needed = stepsToCompensate(journal)
@@ -365,7 +376,7 @@ export class SagaRunner {
       pause(this.#context.runtime, REPLAY_MS, isEnough.signal),
     ])
     isEnough.abort()
-    // This releases the locks that the function has taken, which the compensations may need.
+    // Stopping the replay releases the locks that the saga function has taken, which the compensations may need.
     execution.stop()
     const { compensations } = execution
     const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
@@ -423,7 +434,8 @@ export class SagaRunner {
     const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
     const isReleased = await journal.release({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
-    // A saga without a due time is woken by an update of its run row, which invalidates the snapshot.
+    // Cache the journal only if the saga has a due time. A saga without one can be woken only by a write of its state
+    // row, which would invalidate the cached journal anyway.
     if (isReleased && dueAt !== NEVER) this.#journals.keep(journal.claimed.id, journal.snapshot())
     return isReleased
   }
@@ -461,7 +473,8 @@ export class SagaRunner {
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
     const { run, claimed } = journal
     const endedAt = Math.ceil(this.#context.runtime.clock.wallMs())
-    // A child saga is due immediately, so that its parent is notified.
+    // An ended saga is normally next due when its retention expires. A child saga is due immediately, so that its
+    // parent is notified.
     const dueAt = run.parent === undefined ? endedAt + this.#definition.keepMs : endedAt
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)

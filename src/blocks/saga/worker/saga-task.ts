@@ -4,8 +4,8 @@ import { monitorOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 
 /**
- * A background task of a saga's worker. The claim loop represents the worker in `dure.health()`, so this task is listed
- * there only while it has a permanent error.
+ * A background task of a saga's worker. `dure.health()` already lists the worker through its job-claiming loop, so it
+ * lists this task only while the task has a permanent error.
  */
 export class SagaTask extends BackgroundTask {
   readonly #context: BlockContext

@@ -12,7 +12,7 @@ import {
 
 type Written = string | Uint8Array | (() => void) | null | undefined
 
-/** A list holds either alternating names and values, or name-value pairs. */
+/** The headers argument of `writeHead`: an object, a flat list of alternating names and values, or a list of pairs. */
 type Headers = OutgoingHttpHeaders | readonly (string | readonly [string, string | readonly string[]])[]
 
 type Head = Pick<StoredResponse, 'status' | 'headers'>
@@ -35,7 +35,7 @@ export class BufferedResponse {
   #hasEnded = false
   #hasTrailers = false
   #isBuffering = true
-  /** Whether a writer was told to wait for `drain`. */
+  /** Whether a buffered `write` has returned false, so that the writer waits for a `drain` event. */
   #owesDrain = false
 
   constructor(response: ServerResponse) {
@@ -70,7 +70,10 @@ export class BufferedResponse {
     )
   }
 
-  /** Resolves when the handler has ended the response, or as soon as it is clear that it cannot be replayed. */
+  /**
+   * Resolves with the handler's complete response, or as soon as it is clear that the response cannot be stored for
+   * replay to a retry.
+   */
   get outcome(): Promise<HandlerResponse> {
     return this.#outcome.promise
   }
@@ -83,7 +86,8 @@ export class BufferedResponse {
     Reflect.deleteProperty(response, 'headersSent')
     Reflect.deleteProperty(response, 'writableEnded')
     if (this.#head === undefined) return
-    // The wrappers of later middleware have already seen the head, and must not add their headers twice.
+    // Bypass the wrappers that later middleware has put around `writeHead`. They already ran while the response was
+    // buffered, and would add their headers twice.
     response.writeHead = this.#original.writeHead
     setHead(response, this.#head)
     const body = concatBytes(this.#chunks.splice(0))
@@ -115,7 +119,8 @@ export class BufferedResponse {
   #writeHead(status: number, rest: readonly unknown[]): ServerResponse {
     const response = this.#response
     if (this.#head !== undefined) return response
-    // Node.js would throw this only in `send`, where no error handler of the application could catch it.
+    // Validate the status now. Node.js would reject it only when the buffered response is sent, where no error handler
+    // of the application could catch the error.
     if (!(status >= 100 && status <= 999))
       throw new RangeError(`the status must be from 100 to 999; got ${status}`)
     response.statusCode = status
@@ -130,7 +135,10 @@ export class BufferedResponse {
     return response
   }
 
-  /** Goes through the response's own method, so that later middleware can add its headers. */
+  /**
+   * Finalizes the status and the headers, unless that has been done. It calls `response.writeHead`, so that middleware
+   * which wraps that method can add its headers.
+   */
   #fixHead(): void {
     if (this.#head === undefined) this.#response.writeHead(this.#response.statusCode)
   }
@@ -172,7 +180,7 @@ export class BufferedResponse {
     return this.#response
   }
 
-  /** Has no effect if the outcome is already known. */
+  /** Marks the response as one that cannot be stored for replay. Has no effect if `outcome` has already resolved. */
   #giveUp(reason: string): void {
     this.#outcome.resolve({ status: this.#head?.status ?? 500, reason })
   }
@@ -186,7 +194,10 @@ function bytesOf(chunk: Written, encoding: BufferEncoding | undefined): Uint8Arr
   throw new TypeError(`a response chunk must be a string, a Buffer or a Uint8Array; got ${typeof chunk}`)
 }
 
-/** Leaves unchanged headers alone, so that their names keep their capitals. */
+/**
+ * Sets the response's status and headers to exactly these. Headers that already have the right value are not set again,
+ * so that their names keep their capitalization.
+ */
 function setHead(response: ServerResponse, { status, headers }: Head): void {
   response.statusCode = status
   const wanted = new Map<string, string[]>()
@@ -205,7 +216,10 @@ export function sendResponse(response: ServerResponse, replacement: StoredRespon
   response.end(replacement.body)
 }
 
-/** Follows Node.js: the list replaces earlier headers of the same names, and may repeat a name. */
+/**
+ * Applies a list of headers as Node.js's `writeHead` does: it replaces earlier headers of the same names, and may
+ * repeat a name.
+ */
 function setList(response: ServerResponse, list: readonly unknown[]): void {
   const flat = (Array.isArray(list[0]) ? list.flat(1) : list) as readonly (string | readonly string[])[]
   const names = flat.filter((_, i) => i % 2 === 0).map(String)

@@ -4,8 +4,8 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 
 /**
- * The only information that an external caller gets about an error, whose message may name users, roles, keys and
- * addresses. The status is 503 if a retry may succeed, in this process or another one.
+ * Converts an error to the status and generic text that an external caller gets. The real message is hidden, because it
+ * may name users, roles, keys and addresses. The status is 503 if a retry may succeed, in this process or another one.
  */
 export const hiddenError = (error: unknown): { readonly status: number; readonly text: string } =>
   isTransient(error) || hasCode(error, 'closed')

@@ -15,8 +15,9 @@ export interface IdempotentOptions<Request> {
     request: Request,
   ) => string | number | null | undefined | Promise<string | number | null | undefined>
   /**
-   * Separates the keys of services that share a store. Give each service its own name, and never change it. Responses
-   * that were stored without a name still replay until they expire.
+   * Keeps this service's idempotency keys apart from those of other services that share the store. Give each service
+   * its own name, and never change it. Responses that were stored before the name was set are still replayed until they
+   * expire.
    */
   readonly name?: string
   /**
@@ -32,7 +33,10 @@ export interface IdempotentOptions<Request> {
   readonly bodyBytesMax?: number
 }
 
-/** Returns a copy, so that later changes to the caller's object have no effect. */
+/**
+ * Validates the options of the `idempotent` middleware. Returns a copy, so that later changes to the caller's object
+ * have no effect.
+ */
 export function checkedIdempotentOptions<Request>(
   options: IdempotentOptions<Request>,
 ): IdempotentOptions<Request> {

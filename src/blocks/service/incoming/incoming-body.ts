@@ -1,33 +1,43 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 
-/** The fingerprints of a request body. */
+/** The fingerprints of a request body. They detect an idempotency key that is reused with a different body. */
 export interface IncomingBody {
-  /** Equal for equal content. Undefined if other middleware has consumed the body and left nothing to compare. */
+  /**
+   * A hash of the body that is equal for equal content. Undefined if other middleware has consumed the body and left
+   * nothing to hash.
+   */
   readonly digest: string | undefined
-  /** The fingerprint that earlier releases store and compare: of the raw body on Hono, and else of the parsed one. */
+  /**
+   * The legacy fingerprint, which earlier Dure versions store and compare. It covers the raw body on Hono, and the
+   * parsed body on other frameworks.
+   */
   readonly print: string
 }
 
 export const bytesPrint = (bytes: Uint8Array): string => `${bytes.length} ${checksum(bytes).toString(36)}`
 
-/** The `print` of a parsed body. It is a stored format, and must not change. */
+/**
+ * Computes the legacy fingerprint (`IncomingBody.print`) of a parsed body. It is a stored format, and must not change.
+ */
 export function parsedPrint(body: unknown): string {
   if (body instanceof Uint8Array) return bytesPrint(body)
   try {
     return bytesPrint(utf8(typeof body === 'string' ? body : (JSON.stringify(body) ?? '')))
   } catch {
-    // Earlier releases refused a body that is not JSON-serializable, so they have stored no print that could match.
+    // The body is not JSON-serializable. Earlier Dure versions refused such bodies, so no stored fingerprint needs to
+    // match, and a placeholder is enough.
     return 'none'
   }
 }
 
-/** The `digest` of a raw body. It ignores multipart boundaries, because clients choose a new one for each attempt. */
+/** Hashes a raw request body. Multipart boundaries are ignored, because clients choose a new one for each attempt. */
 export function rawDigest(bytes: Uint8Array, contentType = ''): string {
   if (!/^multipart\//i.test(contentType)) return bytesPrint(bytes)
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const [, quoted, plain] = /;\s*boundary=(?:"([^"]+)"|([^;\s]+))/i.exec(contentType) ?? []
-  // Hono 4 serializes a parsed form again with a boundary of its own, which is then only in the first line.
+  // Also read the boundary from the first line of the body. Hono 4 serializes a parsed form again with a new boundary,
+  // which then differs from the one in the `content-type` header.
   const delimiter = /^(--[^\r\n]+?)[ \t]*\r\n/.exec(body.toString('latin1', 0, 128))?.[1]
   const declared = `--${quoted ?? plain}`
   const separator = `\r\n${body.includes(declared) ? declared : (delimiter ?? declared)}`
@@ -44,12 +54,15 @@ export function rawDigest(bytes: Uint8Array, contentType = ''): string {
   return `${length} ${sum.toString(36)}`
 }
 
-/** The `digest` of a parsed body, or undefined if it contains something whose content is not visible, such as a stream. */
+/**
+ * Hashes a parsed request body. Returns undefined if it contains a value whose content cannot be read, such as a
+ * stream.
+ */
 export function parsedDigest(body: unknown): string | undefined {
   try {
     return bytesPrint(utf8(JSON.stringify(comparable(body)) ?? ''))
   } catch {
-    // The body is opaque or circular. The caller logs that it cannot be compared.
+    // The body contains an unreadable value or a circular reference. The caller logs that it cannot be compared.
     return undefined
   }
 }
@@ -64,7 +77,8 @@ function comparable(value: unknown): unknown {
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, comparable)
   const fields = value as Readonly<Record<string, unknown>>
   if (typeof fields.toJSON === 'function') return fields.toJSON()
-  // A part of @fastify/multipart refers to itself through `fields`, and keeps the content of its stream in `_buf`.
+  // Special case for a part from @fastify/multipart: its `fields` property is a circular reference, and the content of
+  // its file stream is in `_buf`.
   if (isMultipartPart(fields)) {
     const { fields: _, file, ...part } = fields
     return comparable({ ...part, file: part._buf ?? file })

@@ -30,28 +30,36 @@ export interface IncomingRequest<Native extends object = object> {
   readonly method: string
   /** Includes the query string. */
   readonly path: string
-  /** Called only if the request has an idempotency key. */
+  /** Reads and fingerprints the body. Called only if the request has an idempotency key. */
   body(): Promise<IncomingBody | 'too-large'>
 }
 
 /** The members of a request that do not depend on its framework's type. */
 type RequestHead = Pick<IncomingRequest, 'header' | 'method' | 'path'>
 
-/** The requests whose key an instance of the middleware has claimed, so that a second instance does not claim it again. */
+/**
+ * The requests whose idempotency key has been claimed. If the middleware is mounted twice on a route, the second
+ * instance finds the request here and does not claim the key again.
+ */
 const claimedRequests = new WeakMap<object, { readonly isScoped: boolean; isUnidentified: boolean }>()
 
-/** Returns the idempotency key of a request, unless its method ignores it. */
+/** Returns the `idempotency-key` header of a request. Undefined for GET, HEAD and OPTIONS, which ignore it. */
 export const idempotencyKeyOf = (request: RequestHead): string | undefined =>
   SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
 
 /** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
 const TIMEOUT_MS = 60_000
-/** These statuses mean that the request was not processed. They are not stored, so a retry runs the handler. */
+/**
+ * Statuses that mean that the request was not processed. Such responses are not stored, so a retry runs the handler.
+ */
 const UNPROCESSED_STATUSES: ReadonlySet<number> = new Set([429, 503])
 /** Safe methods ignore the idempotency key, and never get a stored response. */
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/** Longer keys are replaced by their hash, to fit into the idempotency key of an operation and into a row key. */
+/**
+ * The longest idempotency key that is passed to the handler unchanged. A longer one is replaced by its hash, so that
+ * the handler can use it as the idempotency key of Dure operations. The next limit does the same for row keys.
+ */
 const HANDLER_KEY_LENGTH_MAX = 128
 const ROW_KEY_LENGTH_MAX = 255
 const NAME_LENGTH_MAX = 64
@@ -62,7 +70,10 @@ export interface Responder {
    * Waits for the status of a response that is not stored. Called only for tracing and to cancel the deadline timer.
    */
   status(): number | Promise<number>
-  /** Runs the handlers, and settles when the response is complete. If `shouldStore` is set, it must not be sent yet. */
+  /**
+   * Runs the route's handlers, and finishes when their response is complete. If `shouldStore` is set, the response must
+   * be held back instead of sent, so that it can be stored first.
+   */
   run(shouldStore: boolean): unknown
   /** The complete response. Called once, and only if it is to be stored. */
   response(): Promise<HandlerResponse>
@@ -72,7 +83,10 @@ export interface Responder {
 
 /** A response to send instead of running the handler. Its headers include those of earlier middleware. */
 export interface Replacement extends StoredResponse {
-  /** Whether this release stored it. On Fastify, it has then already passed through all `onSend` hooks. */
+  /**
+   * Whether the response was stored by the current version of Dure. If so, on Fastify it already includes the effects
+   * of all `onSend` hooks.
+   */
   readonly isFinal: boolean
 }
 
@@ -89,7 +103,10 @@ export class IncomingRequests {
     this.#responses = new ResponseStore(context, session)
   }
 
-  /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
+  /**
+   * Handles one request. Returns undefined if the route's handlers have produced the response. Otherwise returns the
+   * response to send instead: a stored one, or an error.
+   */
   async handle<Native extends object>(
     request: IncomingRequest<Native>,
     responder: Responder,
@@ -107,8 +124,8 @@ export class IncomingRequests {
         'idempotent-mounted-twice',
         'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
       )
-      // Only this second instance of the middleware has `callerOf`. The first one cannot distinguish those callers, so
-      // it must not replay the response.
+      // The middleware is mounted twice, and only this second instance has `callerOf`. The first instance stores the
+      // response but cannot tell those callers apart, so mark the response as one that must not be replayed.
       if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
       await responder.run(false)
       return undefined
@@ -156,7 +173,10 @@ export class IncomingRequests {
     return undefined
   }
 
-  /** Gives the caller's deadline to middleware that runs before the key of its request is claimed. */
+  /**
+   * Runs `run` in a call context with the deadline from the request's headers. It is for middleware that runs before
+   * the request's idempotency key is claimed.
+   */
   withDeadline(request: RequestHead, run: () => void, sent: () => Promise<unknown>): void {
     const { runtime } = this.#context
     const isRetried = request.header(headers.retried) !== undefined
@@ -165,7 +185,11 @@ export class IncomingRequests {
     call.run(run)
   }
 
-  /** Handlers pass this key to transactions and other services, where the keys of two callers or services must not collide. */
+  /**
+   * Derives the idempotency key that the handler sees in `currentCall()`. It includes the caller and the service name,
+   * if known, because handlers pass it to transactions and other services, where the keys of two callers or services
+   * must not collide.
+   */
   #handlerKey({ header }: KeyClaim, key: string): string {
     const ownKey = header.scoped
       ? this.#fingerprintOf(`${header.caller} ${key}`)
@@ -177,7 +201,10 @@ export class IncomingRequests {
     logOf(this.#context).warnOnce({ event, where: 'idempotent' }, `idempotent: ${message}`)
   }
 
-  /** Returns a response if the request is refused before its key is looked up, or if the store fails. */
+  /**
+   * Tries to claim the request's idempotency key in the store. Returns an error response instead of a `ClaimResult` if
+   * the key or the body is refused, or if the store fails.
+   */
   async #claim<Native extends object>(
     request: IncomingRequest<Native>,
     key: string,
@@ -225,7 +252,7 @@ export class IncomingRequests {
     )
   }
 
-  /** Logs why a participant could not serve a request. */
+  /** Logs why a transaction participant's HTTP endpoint could not serve a request. */
   readonly participantFailed = (status: number, error: unknown): void =>
     logFailedRequest(this.#context, 'participant', status, error)
 
@@ -233,7 +260,10 @@ export class IncomingRequests {
     return key.length <= charactersMax ? key : this.#fingerprintOf(key)
   }
 
-  /** `collect` is provided if the response is to be stored. It reads the response, and returns its status. */
+  /**
+   * Runs the route's handlers with the request's deadline and trace span. `collect` is provided if the response is to
+   * be stored: it reads the response, and returns its status.
+   */
   #respond(
     request: RequestHead,
     responder: Responder,

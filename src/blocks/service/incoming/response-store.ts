@@ -15,7 +15,10 @@ import { type HandlerResponse, type StoredResponse, unreplayableBecause } from '
 
 /** How long a stored response can be replayed. */
 const TTL_MS = 24 * 60 * 60_000
-/** How long a write is retried in the background. This bounds the responses that are held in memory during an outage. */
+/**
+ * How long a failed write of a response is retried in the background. The limit bounds how many responses are held in
+ * memory during an outage of the store.
+ */
 const RETRY_MS = 5 * 60_000
 const NEW_LINE = 10
 
@@ -24,15 +27,19 @@ export interface KeyedRequest {
   readonly key: string
   /** A hash of the caller's identity, or '' for an anonymous caller. Only that caller gets the stored response. */
   readonly caller: string
-  /** Whether `callerOf` identified the caller, who then has its own keys. */
+  /**
+   * Whether the `callerOf` option identified the caller. Such a caller's idempotency keys are separate from others'.
+   */
   readonly isScoped: boolean
-  /** The caller's identity by default, that is, without `callerOf`. */
+  /**
+   * The caller's identity as it would be without the `callerOf` option: a hash of the `authorization` header, or ''.
+   */
   readonly defaultCaller: string
   /** The name of the called service, because several services may share a store. */
   readonly service: string
-  /** The `name` option. A named service has its own rows. */
+  /** The `name` option of the middleware. The responses of a named service are stored under separate row keys. */
   readonly name?: string | undefined
-  /** Whether the claim of a crashed process may be taken over. */
+  /** Whether the handler may run again if the process that claimed the idempotency key has crashed. */
   readonly rerunAfterCrash: boolean
   readonly method: string
   readonly path: string
@@ -49,7 +56,7 @@ export type ClaimResult =
   | { readonly kind: 'unknown' }
   /** The request was handled, but no exact copy of its response could be stored. */
   | { readonly kind: 'unreplayable'; readonly reason: string }
-  /** The key was used, and the bodies of the two requests cannot be compared. */
+  /** The idempotency key was used before, but the bodies of the two requests cannot be compared. */
   | { readonly kind: 'incomparable' }
   /** The key was used for a different request. */
   | { readonly kind: 'other-request' }
@@ -59,7 +66,7 @@ export interface KeyClaim {
   readonly key: Uint8Array
   readonly version: Version
   readonly header: RowHeader
-  /** The claim of a crashed process that this claim replaced. */
+  /** If this claim took the key over from a crashed process, that process's claim. */
   readonly replaced?: RowHeader | undefined
 }
 
@@ -70,7 +77,7 @@ interface Row {
   readonly body: Uint8Array
 }
 
-/** The row that a claim writes, and the versions that the rows of its key must have. */
+/** Where to claim an idempotency key: the row to write, and the row versions on which the commit is conditional. */
 interface ClaimTarget {
   readonly key: Uint8Array
   readonly comparisons: readonly { readonly key: Uint8Array; readonly version: Version }[]
@@ -84,27 +91,36 @@ interface InDoubt {
   readonly replaced: RowHeader | undefined
 }
 
-/** The first line of a row, stored as JSON. The response body follows it. */
+/** The metadata in the row of an idempotency key, stored as a first line of JSON. The response body follows it. */
 interface RowHeader {
-  /** The method, the path and the body's `print`. Compared by earlier releases, and for the rows that they wrote. */
+  /**
+   * The legacy fingerprint of the request's method, path and body. Earlier Dure versions compare it, and this version
+   * compares it for rows that they wrote.
+   */
   readonly print: string
-  /** The method, the path and the body's `digest`. Absent from rows that an earlier release wrote. */
+  /** The fingerprint of the request's method, path and body. Absent from rows that an earlier Dure version wrote. */
   readonly digest?: string
   /** Whether `callerOf` identified the caller. Absent if the key was first claimed by an earlier release. */
   readonly scoped?: boolean | undefined
-  /** Absent from rows that an earlier release wrote. */
+  /** A hash of the caller's identity. Absent from rows that an earlier Dure version wrote. */
   readonly caller?: string
-  /** The `name` option, if the row is a named service's. */
+  /** The `name` option of the middleware that wrote the row, if it had one. */
   readonly name?: string | undefined
-  /** The fencing row key of the session that is handling the request. */
+  /**
+   * The key of a row that exists as long as the session of the process handling the request is alive (its fencing row).
+   * If that row is gone, the process counts as crashed.
+   */
   readonly by: string
   /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
   readonly id: string
   readonly status?: number
-  /** Absent if the response cannot be replayed. */
+  /** The headers of the stored response. Absent if the response cannot be replayed. */
   readonly headers?: StoredResponse['headers']
   readonly removed?: StoredResponse['removed']
-  /** Why the response cannot be replayed. Earlier releases had one reason, its size, and did not store it. */
+  /**
+   * Why the response cannot be replayed. Earlier Dure versions did not store this; their only reason was that the
+   * response was too large.
+   */
   readonly reason?: string
 }
 
@@ -113,8 +129,9 @@ interface RowHeader {
  * the claim. The claim of a crashed process is taken over only with `rerunAfterCrash`, because its handler may have
  * taken effect.
  *
- * The first caller of a key gets its shared row, which is the only row that earlier releases know. Each further scoped
- * caller gets a row of its own. A claim compares both rows, so a caller never holds both.
+ * The first caller to use a key gets the key's shared row, which is the only row that earlier Dure versions read. Each
+ * further caller that `callerOf` identifies gets a per-caller row. A claim is conditional on both rows, so that one
+ * caller never holds both.
  */
 export class ResponseStore {
   readonly #context: BlockContext
@@ -137,14 +154,15 @@ export class ResponseStore {
       const isEarlier = request.name !== undefined && (await this.#predatesName(request))
       return await this.#claim(isEarlier ? { ...request, name: undefined } : request, id, inDoubt)
     } catch (error) {
-      // The handler will not run, so a claim that may have been committed has to be withdrawn.
+      // Claiming the idempotency key has failed, so the handler will not run. If a commit of the claim has an unknown
+      // outcome, withdraw it in the background, so that it does not block retries.
       const [commit] = inDoubt
       if (commit !== undefined) void this.#persist(() => this.#withdraw(commit, id))
       throw error
     }
   }
 
-  /** Whether this is the retry of a request that was recorded before the service had a name. */
+  /** Whether this request retries one that was stored before the application set the middleware's `name` option. */
   async #predatesName(request: KeyedRequest): Promise<boolean> {
     const unnamed = await this.#readRow({ ...request, name: undefined })
     if (unnamed === undefined || !isSameRequest(unnamed.header, request)) return false
@@ -153,13 +171,19 @@ export class ResponseStore {
     return named === undefined || !isCallerOf(named.header, request)
   }
 
-  /** Returns the caller's own row, or else the shared row. */
+  /**
+   * Reads the row of the request's idempotency key: the per-caller row if it exists, otherwise the row that all callers
+   * share.
+   */
   async #readRow(request: KeyedRequest): Promise<Row | undefined> {
     const { sharedKey, ownKey } = rowKeysOf(request)
     return (ownKey && (await this.#read(ownKey))) ?? (await this.#read(sharedKey))
   }
 
-  /** Records in `inDoubt` the last commit whose outcome is unknown. */
+  /**
+   * Claims the idempotency key, or reports how it was used before. The last commit whose outcome is unknown is recorded
+   * in `inDoubt`, so that the caller can withdraw it.
+   */
   async #claim(request: KeyedRequest, id: string, inDoubt: InDoubt[]): Promise<ClaimResult> {
     const { sharedKey, ownKey } = rowKeysOf(request)
     const keys = ownKey === undefined ? [sharedKey] : [sharedKey, ownKey]
@@ -193,7 +217,9 @@ export class ResponseStore {
     }
   }
 
-  /** Returns undefined if the claim was not committed, or if its outcome is unknown. */
+  /**
+   * Writes the claim of an idempotency key. Returns undefined if it was not committed, or if its outcome is unknown.
+   */
   async #commit(
     request: KeyedRequest,
     id: string,
@@ -205,7 +231,8 @@ export class ResponseStore {
       ...fingerprintsOf(request),
       caller: request.caller,
       name: request.name,
-      // A rerun must give its handler the idempotency key that the crashed handler had.
+      // When taking over from a crashed process, keep its `scoped` flag. The handler's idempotency key is derived from
+      // this flag, and must be the same in the rerun.
       scoped: replaced === undefined ? request.isScoped : replaced.scoped,
       by: text(session.fencingRow.key),
       id,
@@ -237,7 +264,10 @@ export class ResponseStore {
     if (row?.header.id === id) await this.#undo({ ...row, replaced })
   }
 
-  /** Restores the claim of a crashed process if there was one, because its request may still have taken effect. */
+  /**
+   * Deletes the claim of an idempotency key. If it had replaced the claim of a crashed process, that one is restored
+   * instead, because the crashed request may have taken effect.
+   */
   #undo({ key, version, replaced }: KeyClaim): Promise<unknown> {
     const { store } = this.#context
     return replaced === undefined
@@ -278,11 +308,14 @@ export class ResponseStore {
       return this.save(claim, { status, reason: unreplayableBecause.tooLarge })
     }
     const write = () => this.#context.store.put(key, value, { ifVersion: version, ttlMs: TTL_MS })
-    // The caller gets the response even if the write fails. Until it succeeds, retries get a 409.
+    // The caller gets the response even if storing it fails. Until the write succeeds in the background, retries of the
+    // request get a 409.
     await this.#persist(write)
   }
 
-  /** Resolves after the first attempt, and retries transient errors in the background. Never rejects. */
+  /**
+   * Runs a write, and resolves after its first attempt. Transient errors are retried in the background. Never rejects.
+   */
   #persist(write: () => Promise<unknown>): Promise<void> {
     const { clock } = this.#context.runtime
     const untilMs = clock.monotonicMs() + RETRY_MS
@@ -322,13 +355,17 @@ function rowKeysOf({ service, key, name, isScoped, caller }: KeyedRequest): {
   return { sharedKey: utf8(shared), ownKey: isScoped ? utf8(`${shared}\0${caller}`) : undefined }
 }
 
-/** `scoped` is compared so that an `authorization` header cannot pass for a result of `callerOf`. */
+/**
+ * Whether the row was written for the caller of this request. `scoped` must match too, so that a crafted
+ * `authorization` header cannot impersonate a user id from `callerOf`.
+ */
 const isCallerOf = ({ caller, scoped }: RowHeader, request: KeyedRequest): boolean =>
   (caller ?? request.caller) === request.caller && (scoped ?? request.isScoped) === request.isScoped
 
 /**
- * Whether the row may be this caller's, from before the application set `callerOf`. Such a request is neither replayed
- * nor run again. New anonymous rows do not count, because any client could then block the keys of others.
+ * Whether this caller may have written the row before the application set the `callerOf` option. If so, the stored
+ * response is not replayed and the handler is not run again. Anonymous rows of the current Dure version never match,
+ * because any client could otherwise block the idempotency keys of others.
  */
 const predatesCallerOf = (header: RowHeader, request: KeyedRequest): boolean =>
   header.caller === request.defaultCaller &&

@@ -1,6 +1,6 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 
-/** Names are in lower case, and repeat if a header has several values. */
+/** HTTP headers as name-value pairs. Names are in lower case, and repeat if a header has several values. */
 export type HeaderList = readonly (readonly [string, string])[]
 
 export interface StoredResponse {
@@ -20,7 +20,7 @@ export interface Unreplayable {
 
 export type HandlerResponse = StoredResponse | Unreplayable
 
-/** A larger body cannot be stored, so it is not buffered either. */
+/** The largest response body that can be stored for replay. A larger body is not buffered either. */
 export const RESPONSE_BYTES_MAX = limits.valueBytesMax
 
 export const unreplayableBecause = {
@@ -65,7 +65,10 @@ export function withoutEarlierHeaders(response: StoredResponse, earlier: HeaderL
   return { ...response, headers, removed: removed.length === 0 ? undefined : removed }
 }
 
-/** The inverse of `withoutEarlierHeaders`. Cookies are added to the earlier ones; other headers replace them. */
+/**
+ * Rebuilds a full response from a stored one and the headers that earlier middleware has set for this request. Stored
+ * cookies are added to those headers; other stored headers replace them.
+ */
 export function withEarlierHeaders(response: StoredResponse, earlier: HeaderList): StoredResponse {
   const { status, headers, removed = [], body } = response
   const kept = earlier.filter(([name, value]) => {

@@ -1,17 +1,26 @@
 const LIMIT_MIN = 2
 const INITIAL_LIMIT = 20
-/** A window ends once it has this many calls and has lasted for `WINDOW_MS`. */
+/**
+ * The minimum number of calls in a measurement window. The limit is adjusted once a window has this many calls and has
+ * lasted for `WINDOW_MS`.
+ */
 const WINDOW_CALLS = 20
 const WINDOW_MS = 100
-/** Fast calls finish first, so the first window alone would underestimate the baseline latency. */
+/**
+ * The number of initial measurement windows that only establish the baseline latency. Fast calls finish first, so the
+ * first window alone would underestimate it.
+ */
 const WARM_UP_WINDOWS = 4
-/** The ratio of latency to baseline that does not yet count as overload. */
+/** How many times the baseline (no-load) latency the measured latency may be before it counts as overload. */
 const TOLERANCE = 1.5
 const STANDARD_ERRORS = 2.5
-/** The smoothing factors with which one window moves the baseline down or up. */
+/** The smoothing factors of the baseline latency: how far one measurement window moves it down, or up. */
 const FALL_FACTOR = 0.2
 const RISE_FACTOR = 0.02
-/** If latency stays high for this long at the lowest limit, the load of this process is not the cause. */
+/**
+ * How long latency may stay high at the lowest concurrency limit before it is accepted as the new baseline. By then,
+ * the load from this process cannot be the cause.
+ */
 const FLOOR_MS = 30_000
 /** Shorter latencies are rounded up to this value, because their differences are noise. */
 const LATENCY_MS_MIN = 1
@@ -32,7 +41,7 @@ export class AdaptiveLimit {
   readonly #max: number
   readonly #onSlow: AdaptiveOptions['onSlow']
   #limit: number
-  /** The latency without queueing. */
+  /** The baseline: the estimated latency of a call when the dependency is not overloaded. */
   #baselineMs = 0
   #windows = 0
   #floorSinceMs: number | undefined
@@ -50,7 +59,7 @@ export class AdaptiveLimit {
     this.#limit = Math.min(INITIAL_LIMIT, max)
   }
 
-  /** An integer of at least 2. */
+  /** The current concurrency limit, an integer of at least 2. */
   get current(): number {
     return Math.floor(this.#limit)
   }
@@ -85,7 +94,8 @@ export class AdaptiveLimit {
       return
     }
     const baselineMs = this.#baselineMs
-    // The baseline does not rise while the limit is reached, or a long overload would become the baseline.
+    // The baseline latency does not rise while the calls in flight are at the concurrency limit. Otherwise the latency
+    // of a long overload would come to count as normal.
     const riseFactor = inFlight < this.current ? RISE_FACTOR : 0
     this.#baselineMs =
       baselineMs + (averageMs - baselineMs) * (averageMs * noise < baselineMs ? FALL_FACTOR : riseFactor)

@@ -1,7 +1,7 @@
 import { Baseline } from './baseline.ts'
 
 const WINDOW_MS = 10_000
-/** How far the failure rate may exceed its baseline without being reported. */
+/** How far the failure rate may exceed its usual value (baseline) before that is reported as an anomaly. */
 const FAILURE_RATE_TOLERANCE = 0.05
 const LATENCY_TOLERANCE_MS = 10
 
@@ -10,7 +10,7 @@ const LATENCY_TOLERANCE_MS = 10
  * It reads no clock: the caller passes the time.
  */
 export class AnomalyDetector {
-  /** The tolerance allows for the random variation of small counts. */
+  /** The baseline of the number of calls per window. Its tolerance allows for the random variation of small counts. */
   readonly #counts = new Baseline((baseline) => Math.max(baseline / 2, 5 * Math.sqrt(baseline) + 5))
   readonly #latencies = new Baseline((baseline) => baseline + LATENCY_TOLERANCE_MS)
   readonly #failures = new Baseline(() => FAILURE_RATE_TOLERANCE)

@@ -1,6 +1,6 @@
-/** One hour of 10-second windows. */
+/** The number of past values from which the baseline is computed: one hour, at one value per 10 seconds. */
 const WINDOWS = 360
-/** Nothing is reported during the first ten minutes. */
+/** The number of values needed before any anomaly is reported: ten minutes, at one value per 10 seconds. */
 const WINDOWS_MIN = 60
 /** The number of consecutive windows that start or end an anomaly. A single one may be noise. */
 const CONSECUTIVE_MIN = 3
@@ -17,10 +17,12 @@ export class Baseline {
   readonly #values: number[] = []
   readonly #sorted: number[] = []
   #isReported = false
-  /** The number of consecutive values that contradict `#isReported`. */
+  /** The number of consecutive abnormal values while no anomaly is reported, or of normal values while one is. */
   #streak = 0
 
-  /** `toleranceOf` returns the distance from the baseline that is never an anomaly. */
+  /**
+   * `toleranceOf` returns, for a baseline, how far a value may always deviate from it without counting as an anomaly.
+   */
   constructor(toleranceOf: (baseline: number) => number) {
     this.#toleranceOf = toleranceOf
   }

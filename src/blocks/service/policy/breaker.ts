@@ -36,7 +36,10 @@ export class Breaker {
   readonly #failures = new Uint32Array(BUCKETS)
   #bucket = 0
   #state: BreakerState = 'closed'
-  /** Incremented on every state change. The outcome of a call from an earlier period is ignored. */
+  /**
+   * A counter that is incremented on every state change. The outcome of a call that was admitted under an earlier value
+   * is ignored.
+   */
   #period = 1
   #openUntilMs = 0
   /** How often the breaker has opened since it was last closed. */
@@ -71,7 +74,8 @@ export class Breaker {
   enter(nowMs: number): number {
     if (this.#state === 'closed') return this.#period
     if (!this.wouldAdmit(nowMs)) return 0
-    // Starts a new period, so that trial calls that never finish cannot keep the breaker half-open forever.
+    // Enter `half-open`, or enter it again if its trial calls are used up. This admits new trials, so that trial calls
+    // that never finish cannot keep the breaker half-open forever.
     if (this.#state === 'open' || this.#trialsStarted >= TRIALS) this.#transitionTo('half-open')
     this.#trialsStarted++
     this.#lastTrialMs = nowMs

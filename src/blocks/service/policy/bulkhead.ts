@@ -13,7 +13,7 @@ export interface BulkheadOptions {
 }
 
 interface Waiter {
-  /** Undefined once the call has been aborted. */
+  /** Lets the waiting call proceed. Undefined once the call has been aborted. */
   grant: (() => void) | undefined
 }
 

@@ -1,6 +1,9 @@
-/** The retries that each call earns. A service that is down gets 1.2 times its normal load instead of three times. */
+/**
+ * The retry tokens that each call adds to the budget; a retry costs one. A service that is down therefore gets 1.2
+ * times its normal load, instead of three times with three attempts per call.
+ */
 const PER_CALL = 0.2
-/** The minimum retry rate, so that calls to a rarely used service can be retried too. */
+/** The retries per second that are always allowed, so that calls to a rarely used service can be retried too. */
 const PER_SECOND = 10
 const TOKENS_MAX = 100
 

@@ -15,7 +15,10 @@ interface Converter {
   readonly output: (options: object) => JsonSchema
 }
 
-/** The key is under `+published`, so every user who may publish to the topic may write it. */
+/**
+ * The key of the row that stores a topic's schema. It has the prefix `+published`, which every user who may publish to
+ * the topic may write.
+ */
 const schemaKey = (topic: string): Uint8Array => utf8(`+published\0${topic}`)
 
 export async function storedSchema(
@@ -29,7 +32,8 @@ export async function storedSchema(
     const schema: unknown = JSON.parse(text(value))
     if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as JsonSchema
   } catch {
-    // The document reports the malformed schema, so that the other topics are still described.
+    // Do not throw for a malformed schema. The placeholder below reports it in the AsyncAPI document, and the other
+    // topics are still described.
   }
   return {
     description: 'The stored schema is malformed. It is replaced when a publisher with a schema starts.',
@@ -86,7 +90,10 @@ async function write(context: BlockContext, topic: string, registration: Registr
   }
 }
 
-/** Returns undefined if the library has no JSON Schema converter, or the schema cannot be converted. */
+/**
+ * Converts a Standard Schema to JSON Schema. Returns undefined if its library has no converter, or the conversion
+ * fails.
+ */
 function jsonSchemaOf(
   context: BlockContext,
   topic: string,
@@ -94,8 +101,8 @@ function jsonSchemaOf(
 ): string | undefined {
   const { jsonSchema } = schema['~standard'] as { readonly jsonSchema?: Converter }
   if (jsonSchema === undefined) return undefined
-  // Stored events have already passed through the schema, so its output side is preferred. For a transformation, only
-  // the input side can be converted.
+  // Prefer the schema's output type, because stored events have already passed through the schema. Fall back to its
+  // input type, which is the only one that can be converted if the schema has a transformation.
   for (const side of ['output', 'input'] as const) {
     try {
       const { $schema, ...json } = jsonSchema[side]({

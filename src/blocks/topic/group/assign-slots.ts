@@ -1,6 +1,7 @@
 /**
- * Computes a balanced, sticky assignment of slots to members: slot counts differ by at most one, and as few slots as
- * possible move. It is deterministic, so members that see the same members and owners compute the same assignment.
+ * Assigns a consumer group's slots (virtual partitions) to its members. The assignment is balanced and sticky: slot
+ * counts differ by at most one, and as few slots as possible move. It is deterministic, so members that see the same
+ * members and owners compute the same assignment.
  */
 export function assignSlots(
   slots: number,
@@ -9,7 +10,7 @@ export function assignSlots(
 ): ReadonlyMap<number, string> {
   const kept = new Map<string, number[]>(members.map((member) => [member, []]))
   for (let slot = 0; slot < slots; slot++) kept.get(owners.get(slot) ?? '')?.push(slot)
-  // The members that already own the most slots get the remainder of the division.
+  // If the slots do not divide evenly, the members that already own the most get one extra each, so that fewer move.
   const mostSlotsFirst = [...kept].sort(
     ([a, left], [b, right]) => right.length - left.length || (a < b ? -1 : 1),
   )

@@ -11,21 +11,28 @@ import type { EventBuffer } from './event-buffer.ts'
 import type { Backlog } from './lane-entry.ts'
 import type { Lane } from './slot.ts'
 
-/** Backlogs that start within this many events of each other share a scan. */
+/**
+ * One scan of the log serves all keys whose backlogs (unfinished events that are not in memory) start within this many
+ * events of each other.
+ */
 const NEAR_EVENTS = 10_000
-/** After this many events a scan ends, so that lanes that have run empty meanwhile are served. */
+/**
+ * The maximum number of events that one scan of the log reads. It then ends, so that the next scan can serve keys that
+ * have run out of buffered events meanwhile.
+ */
 const EVENTS_MAX = 50_000
 
 interface Target {
   readonly lane: Lane
   readonly backlog: Backlog
-  /** The position of the main reader when the scan began. Later events are left to the main reader. */
+  /** How far the group's main reader had read the log when this scan began. Later events are left to that reader. */
   readonly seen: LogPosition
 }
 
 /**
- * One pass over a part of the log that refills lanes from their backlogs. It starts at the oldest starving lane, so
- * that lanes that are behind catch up with the others and then share their scans.
+ * One pass over a part of the log that reloads backlogs: the unfinished events that did not fit into the in-memory
+ * queue (lane) of their key. It starts at the oldest backlog of a lane that is about to run empty, so that lanes that
+ * are behind catch up with the others and can then share scans.
  */
 export class BacklogScan {
   readonly #buffer: EventBuffer
@@ -33,7 +40,7 @@ export class BacklogScan {
   readonly #from: LogPosition
   readonly #to: LogPosition
 
-  /** The buffer must have a starving lane. */
+  /** `buffer.starving` must not be empty: at least one key must be about to run out of buffered events. */
   constructor(buffer: EventBuffer) {
     this.#buffer = buffer
     const oldest = [...buffer.starving]
@@ -52,8 +59,8 @@ export class BacklogScan {
   }
 
   /**
-   * Whether the scan is short enough to reach the end of its backlogs. The main reader waits for such a scan; otherwise
-   * the backlog of a busy key would never end.
+   * Whether this scan is short enough to reload all the events that its keys are missing. The group's main reader
+   * pauses during such a scan; otherwise a busy key would keep gaining new events and never catch up.
    */
   get isShort(): boolean {
     return countBetween(this.#from, this.#to) <= NEAR_EVENTS
@@ -64,7 +71,10 @@ export class BacklogScan {
     for (const target of this.#targets.values()) this.#end(target, position)
   }
 
-  /** Returns the position up to which the remaining targets were offered every event. */
+  /**
+   * Reads the log, and adds the events of the targeted keys to their in-memory queues. Returns the position up to which
+   * the keys that are still in `#targets` have received all their events.
+   */
   async #read(log: EventLog, topic: string, signal: AbortSignal): Promise<LogPosition> {
     let position = this.#from
     let count = 0
@@ -82,7 +92,8 @@ export class BacklogScan {
       count += events.length
       if (count >= EVENTS_MAX) return position
     }
-    // A log may end its iteration without an error when the signal fires.
+    // If the signal has aborted, the log may have ended its iteration early without an error, so report only the
+    // position that was really reached.
     return signal.aborted ? position : this.#to
   }
 

@@ -11,8 +11,9 @@ import {
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 
 /**
- * The progress of a slot beyond its committed position, which cannot pass its first unfinished event. A checkpoint
- * never becomes false, so it is safe to ignore one, or to use an outdated one.
+ * Records which events of a slot (virtual partition) are done beyond its committed position. That position cannot pass
+ * the first unfinished event, so without a checkpoint all later events would be redelivered. Events that are done stay
+ * done, so it is safe to ignore a checkpoint, or to use an outdated one.
  */
 export interface Checkpoint {
   /** Every event of the slot before this position is done, except those of the keys in `behind`. */
@@ -21,13 +22,16 @@ export interface Checkpoint {
   readonly behind: ReadonlyMap<string, LogPosition>
 }
 
-/** Maximum size of a checkpoint, chosen so that the checkpoints of all slots fit in one commit. */
+/** The maximum size of a checkpoint, chosen so that the checkpoints of all the group's slots fit in one commit. */
 const BYTES_MAX = 100 << 10
 
 export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean =>
   isBefore(event, next) && isBefore(event, behind.get(event.key) ?? next)
 
-/** If the keys do not fit, the checkpoint ends before the first key that is left out. */
+/**
+ * Encodes a checkpoint as JSON. If its unfinished keys exceed the size limit, the newest are left out, and `next` is
+ * moved back so that their events do not count as done.
+ */
 export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   const oldestFirst = [...checkpoint.behind].sort(([, a], [, b]) => countBetween([], a) - countBetween([], b))
   const behind: string[] = []
@@ -42,7 +46,7 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   return utf8(`{"next":"${positionToText(next)}","behind":[${behind.join()}]}`)
 }
 
-/** Throws `corrupt`. */
+/** Decodes a stored checkpoint. Throws a `corrupt` error if the row is malformed. */
 export const decodeCheckpoint = (row: Pick<StoredRow, 'key' | 'value'>): Checkpoint =>
   decodeRow(row, 'a checkpoint', (value) => {
     const { next, behind } = JSON.parse(value) as { next: string; behind: [string, string][] }
@@ -52,11 +56,11 @@ export const decodeCheckpoint = (row: Pick<StoredRow, 'key' | 'value'>): Checkpo
     }
   })
 
-/** Throws `corrupt`. */
+/** Decodes a stored log position. Throws a `corrupt` error if the row is malformed. */
 export const decodePosition = (row: Pick<StoredRow, 'key' | 'value'>): LogPosition =>
   decodeRow(row, 'a position', positionFromText)
 
-/** Turns any error of `decode` into `corrupt`, and names the row. */
+/** Decodes a row with `decode`, and converts any error into a `corrupt` error that names the row. */
 export function decodeRow<Value>(
   { key, value }: Pick<StoredRow, 'key' | 'value'>,
   what: string,

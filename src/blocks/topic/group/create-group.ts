@@ -6,9 +6,9 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 
 /**
- * Stores the start position of a new consumer group, atomically for all slots. The group then receives every event from
- * that position on, whichever member starts first, and even if no member runs for a while. Returns whether this call
- * created the group.
+ * Stores the start position of a new consumer group, atomically for all its slots (virtual partitions). The group then
+ * receives every event from that position on, whichever member starts first, and even if no member runs for a while.
+ * Returns whether this call created the group.
  */
 export async function createGroup(
   store: KeyValueStore,

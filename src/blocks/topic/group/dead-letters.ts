@@ -18,8 +18,9 @@ export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
   /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
   /**
-   * Set if the event is too large for a dead letter (about 1 MiB), which only other programs' events can be. `data` is
-   * then a string with its first 1,024 bytes, and `replay` reads the whole event from the topic again.
+   * Set if the event is too large for a dead letter (about 1 MiB), which is possible only if a program other than Dure
+   * published it. `data` is then a string with its first 1,024 bytes, and `replay` reads the whole event from the topic
+   * again.
    */
   readonly isTruncated?: true
   /**
@@ -54,7 +55,10 @@ export const requeueIn =
     value: encodeDeadLetter(letter),
   })
 
-/** `requeue` returns the operation that replays the event. It is committed together with the removal of the row. */
+/**
+ * Converts a stored dead letter to the public `DeadEvent`. `requeue` returns the operation that replays the event; it
+ * is committed together with the removal of the dead letter's row.
+ */
 export async function toDeadEvent<Data>(
   store: KeyValueStore,
   row: StoredRow,

@@ -41,7 +41,10 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly rows: GroupRows
   readonly health: GroupHealth
   readonly succeeded: () => void
-  /** Records a failure, and returns whether the circuit breaker is open. If it is, the event may not be the cause. */
+  /**
+   * Records a failed attempt, and returns whether the group's circuit breaker is open. An open breaker suggests an
+   * outage, so the failure may not be this event's fault.
+   */
   readonly failed: (event: LogEvent, error: unknown) => boolean
   /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
@@ -53,9 +56,12 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
 /** One call of the handler. */
 interface Attempt {
   readonly run: HandlerRun
-  /** The version of the slot's owner row when the attempt began. */
+  /**
+   * The version, at the start of the attempt, of the row that makes this member the owner of the event's slot (virtual
+   * partition). It is the attempt's fencing token.
+   */
   readonly owner: Comparison
-  /** Like `Delivery.#openCommits`, for this attempt only. */
+  /** The number of commits that this attempt's handler has started, and whose outcome is still unknown. */
   openCommits: number
 }
 
@@ -66,12 +72,13 @@ export class Delivery<Data> {
   readonly #slot: Slot
   readonly #entry: Entry
   /**
-   * Marks the event as done in the store. A replayed event needs it; for any other, the position of the slot is enough.
+   * The write that marks the event as done in the store. A replayed dead letter always needs it. Any other event can
+   * also be completed just by committing an offset past it.
    */
   readonly #markDone: Operation
   /**
-   * Asserts that the event is not marked as done yet. A confirmation whose response was lost may commit while the event
-   * is being retried.
+   * The commit condition that the event is not marked as done yet. It is needed because a `tx.confirm` whose response
+   * was lost may commit while the event is being retried.
    */
   readonly #notDone: Comparison
   #counts: AttemptCounts = { counted: 0 }
@@ -81,7 +88,7 @@ export class Delivery<Data> {
   #isDone = false
   /** The number of the handler's commits that depend on this event's claim, and whose outcome is still unknown. */
   #openCommits = 0
-  /** The retry time that the slot's previous owner stored. */
+  /** When the retry is due, if the member that handled this event before a rebalance stored that time. */
   #inheritedRetryAtMs: number | undefined
 
   constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
@@ -93,7 +100,7 @@ export class Delivery<Data> {
     const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
     this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
     this.#notDone = replay ?? { key, version: absent }
-    // A replayed dead letter starts with a fresh attempt count.
+    // Continue with the attempt count of earlier failures, except for a replayed dead letter, which starts from zero.
     const before = replay === undefined ? slot.failures.get(event) : undefined
     if (before === undefined) return
     this.#counts = before.tries
@@ -105,7 +112,10 @@ export class Delivery<Data> {
     return this.#counts
   }
 
-  /** Makes one attempt. Resolves to the delay until the next, or undefined if the event is done or the slot is lost. */
+  /**
+   * Makes one attempt to handle the event. Resolves to the delay until the next attempt, or undefined if the event is
+   * done or this member no longer owns its slot (virtual partition).
+   */
   async attempt(): Promise<number | undefined> {
     const slot = this.#slot
     const mayBeDone =
@@ -125,7 +135,7 @@ export class Delivery<Data> {
     try {
       data = await this.#options.decode(this.#entry.event.data)
     } catch (error) {
-      // A retry would fail to decode the event in the same way.
+      // Dead-letter the event at once, because a retry would fail to decode it in the same way.
       return this.#deadLetter(error)
     }
     if (slot.handlerSignal.aborted) return this.#repeatUncounted()
@@ -135,7 +145,8 @@ export class Delivery<Data> {
     try {
       await this.#runHandler(event, run)
     } catch (error) {
-      // Releasing the slot fences off a handler that a shutdown has interrupted.
+      // A shutdown has interrupted the handler. No fencing is needed here: the member is about to give up its slots,
+      // which makes the handler's later commits fail.
       if (run.interruption?.code === 'closed')
         return this.#isConfirmed ? this.#done(true) : this.#repeatUncounted()
       if (run.interruption !== undefined) await this.#fence(attempt)
@@ -143,8 +154,9 @@ export class Delivery<Data> {
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
-    // A confirmation inside an SQL transaction has no known outcome. Resolving it here spares the slot a new owner row,
-    // which would fence off the next event.
+    // If the handler confirmed the event inside an SQL transaction, Dure does not see whether that committed, so check
+    // the store. If the outcome stayed unknown, the member would have to fence off the whole slot (virtual partition),
+    // which would also fail the next event's commit.
     if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isMarkedDone())) {
       this.#openCommits = 0
       this.#isConfirmed = true
@@ -179,16 +191,17 @@ export class Delivery<Data> {
   }
 
   /**
-   * Fences off an attempt that has timed out. `#beforeCommit` rejects its new commits. Only a new owner row stops those
-   * that are in flight or wait in an SQL transaction. It is a last resort, because the other attempts in the slot then
-   * cannot commit either, and are repeated.
+   * Prevents the commits of an attempt that has timed out. `#beforeCommit` already rejects new ones. Those that are in
+   * flight or staged in an SQL transaction can be stopped only by rewriting the slot's owner row, on whose version they
+   * depend. That is a last resort, because the attempts of other events in the slot then cannot commit either, and are
+   * repeated.
    */
   async #fence({ owner, openCommits }: Attempt): Promise<void> {
     const slot = this.#slot
     if (openCommits > 0 && owner === slot.owned.owner) await this.#options.renewOwner(slot)
   }
 
-  /** Takes back the current attempt. Returns the delay until the next. */
+  /** Excludes the current attempt from the attempt count. Returns 0, so that the next attempt starts without delay. */
   #repeatUncounted(): number {
     this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
     return 0
@@ -198,7 +211,8 @@ export class Delivery<Data> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event
-    // Without a timeout, the handlers of a slot share one signal, which is cheaper.
+    // Without a per-attempt timeout, use the abort signal that all handlers of the slot (virtual partition) share. That
+    // is cheaper than creating one for each event.
     const signal = this.#options.timeoutMs === undefined ? slot.handlerSignal : attempt.run.signal
     const claim = claimOf(this.#context.store, [attempt.owner, this.#notDone], signal, {
       operations: [this.#markDone],
@@ -214,8 +228,8 @@ export class Delivery<Data> {
   }
 
   /**
-   * Reads the payload that the buffer dropped after the last failure, or that did not fit in a dead letter. Returns the
-   * reason if the log no longer has the event.
+   * Reads the event's payload from the log again, because it was dropped from memory after the last failure or did not
+   * fit in a dead letter. Returns the reason if the log no longer has the event.
    */
   async #reload(): Promise<MissingEvent | undefined> {
     const entry = this.#entry
@@ -229,7 +243,8 @@ export class Delivery<Data> {
   }
 
   async #missing({ error, isSuperseded }: MissingEvent): Promise<undefined> {
-    // The dead letter returns, so that an operator can replay it with other data or discard it.
+    // A replayed event that is no longer in the log becomes a dead letter again, so that an operator can replay it with
+    // other data or discard it.
     if (this.#isReplayed) return this.#deadLetter(error)
     if (isSuperseded) {
       this.#logFailure(error, 'and the event is skipped')
@@ -241,8 +256,9 @@ export class Delivery<Data> {
   }
 
   /**
-   * Rejects commits that start after the attempt was interrupted or the event is done. The store could not reject the
-   * latter itself: once the position has passed the event, its rows look the same as before it was handled.
+   * Runs before each commit that the handler makes for this event, and throws if the attempt was interrupted or the
+   * event is already done. The store cannot detect the latter itself: once the committed offset has passed the event,
+   * the row that marked it as done is deleted.
    */
   #beforeCommit(attempt: Attempt): () => void {
     const cause = attempt.run.interruption
@@ -262,13 +278,16 @@ export class Delivery<Data> {
     }
   }
 
-  /** Completes an event that the handler did not confirm. */
+  /** Marks the event as done when the handler has not done so itself with `tx.confirm`. */
   async #finish(): Promise<undefined> {
     if (!this.#isReplayed) return this.#done(false)
     return (await this.#write([this.#markDone])) ? this.#done(true) : undefined
   }
 
-  /** `isWritten` is true if this member has written the row that marks the event as done. */
+  /**
+   * Records in memory that the event is done. `isWritten` is true if this member has written the row that marks it as
+   * done in the store.
+   */
   #done(isWritten: boolean): undefined {
     const slot = this.#slot
     const { event } = this.#entry
@@ -282,7 +301,8 @@ export class Delivery<Data> {
   async #failed(error: unknown, event: Event<Data>, attempt: Attempt): Promise<number | undefined> {
     const slot = this.#slot
     const { rows, failed } = this.#options
-    // The next owner repeats the attempt, and reports the error if it recurs.
+    // This member no longer owns the event's slot (virtual partition). The next owner repeats the attempt, and reports
+    // the error if it recurs.
     if (slot.signal.aborted) return undefined
     const isLeaseLost = hasCode(error, 'lease-lost')
     const isTimedOut = attempt.run.interruption !== undefined
@@ -291,9 +311,11 @@ export class Delivery<Data> {
       return this.#done(true)
     }
     if (slot.signal.aborted) return undefined
-    // An SQL transaction that has confirmed the event reports a lost claim as an error of its own COMMIT.
+    // Whether the attempt may have failed because it was fenced off. A commit with an unknown outcome counts too: in an
+    // SQL transaction, a lost claim shows up as an error of the application's own COMMIT, not as `lease-lost`.
     const mayBeFenced = !isTimedOut && (isLeaseLost || this.#openCommits > 0)
-    // This member still owns the slot, but has renewed the owner row. The attempt does not count.
+    // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
+    // the event's fault, so repeat the attempt without counting it.
     if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
     const policy = new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, this.#options)
     const requested = await policy.requestedAction(error, event)
@@ -331,7 +353,10 @@ export class Delivery<Data> {
     this.#options.health.report({ kind: 'handler-error', error, summary, fields: { id, key } })
   }
 
-  /** Whether the store marks the event as done: by an earlier owner, or by a confirmation whose response was lost. */
+  /**
+   * Whether the store marks the event as done. An earlier member may have done that, or a `tx.confirm` whose response
+   * was lost.
+   */
   async #isMarkedDone(): Promise<boolean> {
     const now = await this.#retryOrLoseSlot('read the state of an event', () =>
       this.#context.store.get(this.#markDone.key),
@@ -361,7 +386,8 @@ export class Delivery<Data> {
   }
 
   /**
-   * Commits the operations, and retries while this member owns the slot. Returns whether the event is marked as done.
+   * Commits the event's outcome, and retries while this member owns the event's slot (virtual partition). Returns
+   * whether the event is marked as done.
    */
   async #write(operations: readonly Operation[]): Promise<boolean> {
     const slot = this.#slot
@@ -377,8 +403,8 @@ export class Delivery<Data> {
         }
       })
       if (result === undefined) break
-      // If the owner row matches, the other comparison failed: the event was already marked as done, by a commit whose
-      // response was lost or by the handler.
+      // If the commit failed although this member is still the owner, the event was already marked as done: by the
+      // handler, or by an earlier commit whose response was lost.
       if (result.committed || result.found[0] === owner.version) return true
       if (owner === slot.owned.owner) slot.lose()
     }
@@ -386,7 +412,8 @@ export class Delivery<Data> {
   }
 
   /**
-   * Retries an operation. If it cannot be completed, the slot is released, so that the event does not count as done.
+   * Retries an operation on the store or the log. If it cannot be completed, this member gives up the event's slot
+   * (virtual partition), so that the event is redelivered and does not count as done.
    */
   async #retryOrLoseSlot<Result>(
     action: string,

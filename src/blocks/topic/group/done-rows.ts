@@ -6,8 +6,9 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { type GroupRows, offsetOfKey } from './group-rows.ts'
 
 /**
- * The done rows of one slot. A confirmation or a dead letter writes one, and it is deleted once the stored position has
- * passed it. Behind a blocked key there may be millions, so only a few are listed in memory.
+ * Tracks the rows that mark single events of one slot (virtual partition) as done. Confirming or dead-lettering an
+ * event writes such a row, and it is deleted once the committed offset has passed the event. If one key blocks the
+ * offset, there may be millions, so only a few are remembered in memory.
  */
 export class DoneRows {
   readonly #listedMax: number
@@ -16,14 +17,20 @@ export class DoneRows {
   #unlistedBefore: LogPosition
   #sweptBefore: LogPosition = []
 
-  /** `inheritedBefore` is the position after the last done rows that previous owners wrote. */
+  /**
+   * `inheritedBefore` is the log position after the last event that a previous owner of the slot marked as done.
+   * `listedMax` is how many rows to remember in memory.
+   */
   constructor(inheritedBefore: LogPosition, listedMax: number) {
     this.#listedMax = listedMax
     this.#inheritedBefore = inheritedBefore
     this.#unlistedBefore = inheritedBefore
   }
 
-  /** The position after the last done row of a slot. It reads one row for each partition. */
+  /**
+   * Returns the log position after the last event of the slot that has a row marking it as done. It reads one row for
+   * each partition.
+   */
   static async end(store: KeyValueStore, rows: GroupRows, slot: number): Promise<LogPosition> {
     let end: LogPosition = []
     for (let range = rows.doneIn(slot), isFound = true; isFound; ) {
@@ -39,7 +46,7 @@ export class DoneRows {
     return end
   }
 
-  /** Whether an earlier owner may have written a done row for this event. */
+  /** Whether a member that owned the slot earlier may have stored a row that marks this event as done. */
   mayBeInherited(event: EventPlace): boolean {
     return isBefore(event, this.#inheritedBefore)
   }
@@ -61,7 +68,10 @@ export class DoneRows {
     return !isAtLeast(this.#sweptBefore, earlier(stored, this.#unlistedBefore))
   }
 
-  /** Deletes one batch of unlisted rows before the stored position. Returns false if the owner row has changed. */
+  /**
+   * Scans for one batch of done markers that are not remembered in memory and that the committed offset has passed, and
+   * deletes them. Returns false if the slot's owner row has changed, so that nothing was deleted.
+   */
   async sweep(
     store: KeyValueStore,
     rows: GroupRows,

@@ -2,13 +2,17 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 
-/** How long a slot is initially paused so that its handlers can finish. */
+/**
+ * How long a slot (virtual partition) that must move to another member first stops starting handlers, so that the
+ * running ones can finish.
+ */
 export const DRAIN_MS = 1_000
 
 /**
- * Brings a slot to a point where none of its handlers runs, so that it can be handed over. A handler that hangs must
- * not stop the other keys of its slot. So if the pause is not enough, the slot resumes until the handlers that were in
- * flight have finished, and then pauses for twice as long as they took.
+ * Drains a slot (virtual partition): brings it to a point where none of its handlers runs, so that it can be handed
+ * over to another member. It pauses new handlers, but one that hangs must not stop the slot's other keys. So if the
+ * pause is too short, the slot resumes until the handlers that were in flight have finished, and then pauses for twice
+ * as long as they took.
  */
 export class Drain {
   readonly #runtime: BlockRuntime
@@ -33,8 +37,8 @@ export class Drain {
   }
 
   /**
-   * Resolves when the slot is drained, and it stays paused from then on. `resumed` is called whenever a pause ends
-   * before that.
+   * Starts draining. Resolves when no handler of the slot is running; from then on, no new one may start. `resumed` is
+   * called whenever a pause ends before that and handlers may start again.
    */
   request(resumed: () => void): Promise<void> {
     if (this.#request === undefined) {

@@ -10,12 +10,12 @@ import { Lane } from './slot.ts'
 const NO_DATA = new Uint8Array()
 
 /**
- * Keeps the unfinished events of a member in lanes, within a memory limit. At the limit it evicts the ends of the
- * longest lanes. Evicted events, and later events of their keys, stay in the log as the lane's backlog until a
- * `BacklogScan` refills the lane.
+ * Keeps a consumer's unfinished events in memory, in one queue (lane) per key, within a memory limit. At the limit it
+ * evicts the newest events of the longest lanes. Evicted events, and later events of their keys, stay only in the log,
+ * as the lane's backlog, until a `BacklogScan` reads them again.
  */
 export class EventBuffer {
-  /** Lanes with a backlog that are about to run out of events. */
+  /** The per-key queues that are about to run out of events in memory, and have more events in the log. */
   readonly starving = new Set<Lane>()
   readonly #limits: GroupLimits
   readonly #runnable: (lane: Lane) => void
@@ -25,23 +25,32 @@ export class EventBuffer {
   #retryBytes = 0
   #retrying = 0
 
-  /** `runnable` is called when an empty lane gets an event. */
+  /** `runnable` is called when the empty queue (lane) of a key gets an event, so that it can be scheduled. */
   constructor(limits: GroupLimits, runnable: (lane: Lane) => void) {
     this.#limits = limits
     this.#runnable = runnable
   }
 
-  /** Whether new events have to wait. Eviction does not help, because the first event of each lane stays in memory. */
+  /**
+   * Whether reading new events must pause, because the buffer has reached its limit of bytes or keys. Evicting more
+   * would not help, because the first event of each key always stays in memory.
+   */
   get isFull(): boolean {
     return this.#sizeBytes >= this.#limits.bufferBytes || this.#lanes.size >= this.#limits.keys
   }
 
-  /** Refills may exceed the limit for new events. Otherwise new events would take all the memory that becomes free. */
+  /**
+   * Whether there is room to reload evicted events. They may use 1.5 times the limit that applies to new events;
+   * otherwise new events would take all the memory that becomes free.
+   */
   get canRefill(): boolean {
     return this.#sizeBytes < 1.5 * this.#limits.bufferBytes
   }
 
-  /** Lanes with a backlog that are worth refilling along with a starving one. */
+  /**
+   * The per-key queues that have evicted events and enough room for them. A scan of the log that is needed for another
+   * key refills these too.
+   */
   get refillable(): readonly Lane[] {
     const belowBytes = 0.75 * this.#shareBytes
     return [...this.#lanes].filter(
@@ -49,12 +58,18 @@ export class EventBuffer {
     )
   }
 
-  /** Refills take half of the buffer at most, so that they alone never cause an eviction. */
+  /**
+   * How many bytes of evicted events one key may reload. Together the keys get at most half of the buffer, so that
+   * reloading alone never causes another eviction.
+   */
   get #shareBytes(): number {
     return this.#limits.bufferBytes / 2 / Math.max(1, this.#lanes.size - this.#retrying)
   }
 
-  /** Resumes the keys that were behind when the checkpoint of a slot was written. */
+  /**
+   * Creates queues for the keys that had unfinished events when the slot's checkpoint was written, and marks them so
+   * that those events are read from the log again.
+   */
   restore(slot: Slot, { behind }: Checkpoint): void {
     for (const [key, position] of behind) {
       const from = earlier(later(position, slot.stored), slot.next)
@@ -65,7 +80,10 @@ export class EventBuffer {
     }
   }
 
-  /** Adds the next event of a slot from the main reader. */
+  /**
+   * Adds an event that was just read from the log to the queue of its key. If earlier events of that key were evicted,
+   * it only extends the range that must be read again.
+   */
   add(slot: Slot, event: LogEvent): void {
     const from = slot.advancePast(event)
     if (from === undefined) return
@@ -74,13 +92,19 @@ export class EventBuffer {
     else lane.backlog.to = after(lane.backlog.to, event)
   }
 
-  /** `isUnloaded` is true if the event has to be read from the log, because it was too large for its dead letter. */
+  /**
+   * Adds a replayed dead letter to the queue of its key. `isUnloaded` is true if the payload must be read from the log,
+   * because it was too large for the dead letter.
+   */
   addReplayed(slot: Slot, event: LogEvent, replay: Comparison, isUnloaded = false): void {
-    // A replayed event cannot be evicted, so it does not count toward the limit.
+    // A replayed event cannot be evicted, so its size counts as 0 toward the buffer's limit.
     this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, isUnloaded, sizeBytes: 0 })
   }
 
-  /** Adds the next event of a backlog. Returns false if the lane or the buffer is full, or the backlog was replaced. */
+  /**
+   * Puts the next evicted event of a key back into its queue. Returns false if the queue or the buffer is full, or if
+   * another eviction has replaced `backlog` since the scan began.
+   */
   refill(lane: Lane, backlog: Backlog, event: LogEvent): boolean {
     if (lane.backlog !== backlog || !this.canRefill) return false
     if (lane.entries.length > 0 && lane.sizeBytes + sizeOf(event) > this.#shareBytes) {
@@ -93,8 +117,8 @@ export class EventBuffer {
   }
 
   /**
-   * Records that the lane has received every backlog event before `position`. It does nothing if an eviction has
-   * replaced the backlog since.
+   * Records that all evicted events of a key before `position` have been reloaded. It does nothing if another eviction
+   * has replaced `backlog` since the scan began.
    */
   refilled(lane: Lane, backlog: Backlog, position: LogPosition): void {
     if (lane.backlog !== backlog) return
@@ -106,8 +130,8 @@ export class EventBuffer {
   }
 
   /**
-   * Records that the first event of a lane waits for a retry. The event no longer counts toward `bufferBytes`, so that
-   * failing keys cannot fill the buffer.
+   * Records that the first event in a key's queue has failed and waits for a retry. The event no longer counts toward
+   * `bufferBytes`, so that failing keys cannot fill the buffer.
    */
   failed(lane: Lane): void {
     const entry = lane.entries[0]!
@@ -127,7 +151,7 @@ export class EventBuffer {
     entry.isUnloaded = true
   }
 
-  /** Removes the first event of a lane, which is done. */
+  /** Removes the first event from a key's queue, once that event is done. */
   finished(lane: Lane): void {
     this.#endRetry(lane)
     this.#resize(lane, () => {
@@ -138,7 +162,10 @@ export class EventBuffer {
     } else if (lane.entries.length === 0) this.#remove(lane)
   }
 
-  /** Forgets the events of a slot that this member no longer owns. The slot's position is meaningless afterwards. */
+  /**
+   * Discards the buffered events of a slot (virtual partition) that this member no longer owns. Afterwards `slot.done`
+   * is no longer valid, because it is computed from those events.
+   */
   drop(slot: Slot): void {
     for (const lane of slot.lanes.values()) {
       this.#endRetry(lane)
@@ -180,7 +207,7 @@ export class EventBuffer {
     if (lane.entries[0] === entry) this.#runnable(lane)
   }
 
-  /** Applies a change to a lane, and updates the size totals. */
+  /** Applies a change to a key's queue, and updates the buffer's size totals. */
   #resize(lane: Lane, change: () => unknown): void {
     const { sizeBytes, tailBytes } = lane
     change()
@@ -188,7 +215,10 @@ export class EventBuffer {
     this.#tailBytes += lane.tailBytes - tailBytes
   }
 
-  /** Halves the evictable events, by cutting the longest lanes to a common length. */
+  /**
+   * Frees half of the bytes that can be evicted (all but the first event of each key), by cutting the largest per-key
+   * queues down to a common size.
+   */
   #evict(): void {
     const shortestFirst = [...this.#lanes]
       .filter(({ tailBytes }) => tailBytes > 0)
@@ -217,7 +247,10 @@ function cut(lane: Lane, tailBytes: number): void {
 
 const sizeOf = ({ key, data }: LogEvent): number => EVENT_OVERHEAD_BYTES + key.length + data.length
 
-/** The payload is a view of a whole batch of the log. A copy lets that batch be garbage collected. */
+/**
+ * Returns the event with its own copy of the payload. The original is a view into a whole batch that was read from the
+ * log, and would keep that batch from being garbage collected.
+ */
 export const detached = (event: LogEvent): LogEvent => ({ ...event, data: new Uint8Array(event.data) })
 
 const entryOf = (event: LogEvent, from: LogPosition): Entry => ({

@@ -22,20 +22,22 @@ export interface FailedEvent {
 type StoredFailure = FailedEvent & EventPlace
 
 /**
- * The number of entries that fit in a row with the longest error messages. Further events restart their attempt counts.
+ * The maximum number of failing events whose attempt counts are passed to the next member in a rebalance. That many fit
+ * in one row even with the longest error messages. The counts of further events restart at zero.
  */
 const HANDED_OVER_MAX = 64
 
 /**
- * The attempt counts of a slot's events that wait for a retry. They are stored when a rebalance moves the slot to
- * another member. Otherwise frequent rebalances would let an event that always fails block its key indefinitely.
+ * The attempt counts of the events in one slot (virtual partition) that wait for a retry. They are stored when a
+ * rebalance moves the slot to another member. Otherwise frequent rebalances would let an event that always fails block
+ * its key indefinitely.
  */
 export class FailedEvents {
   readonly #key: Uint8Array
   readonly #byOffset: Map<string, StoredFailure>
   readonly #isStored: boolean
 
-  /** Throws `corrupt`. */
+  /** Decodes the attempt counts that the previous owner stored. Throws a `corrupt` error if the row is malformed. */
   static decode(row: StoredRow): FailedEvents {
     return decodeRow(row, 'a list of failed events', (value) => {
       const stored = JSON.parse(value) as StoredFailure[]

@@ -44,7 +44,8 @@ export async function deleteGroup(
   }
   if (remaining.length === 0) return false
   const slots = Array.from({ length: SLOTS }, (_, slot) => slot)
-  // A member that acquires a slot after this commit finds no position, and stops with an error.
+  // Delete the committed offsets first, provided that no member owns a slot. A member that joins after this commit
+  // finds no offsets, and stops with an error.
   const { committed } = await store.commit(
     {
       comparisons: slots.map((slot) => ({ key: rows.owner(slot), version: absent })),
@@ -62,7 +63,7 @@ export async function deleteGroup(
     const batch = others.splice(0, limits.commitOperationsMax)
     await store.commit(
       {
-        // The comparisons protect rows that a new group with the same name has written.
+        // Delete each row only if it is unchanged, because a new group with the same name may have rewritten it.
         comparisons: batch.map(({ key, version }) => ({ key, version })),
         operations: batch.map(({ key }) => ({ kind: 'delete', key })),
       },

@@ -16,16 +16,19 @@ const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
 }
 
 /**
- * A member runs several background tasks at once. `dure.health()` lists it once, in the most serious state of any of
- * them.
+ * The health of one member of a consumer group. A member runs several background tasks at once, and `dure.health()`
+ * lists it once, in the most serious state of any of them.
  */
 export class GroupHealth {
-  /** The membership loop, which lasts as long as the member. */
+  /** The background task that joins the group and rebalances it. It runs for as long as the member does. */
   readonly membership: BackgroundTask
   readonly #context: BlockContext
   readonly #rows: GroupRows
   readonly #onTrouble: OnTrouble | undefined
-  /** By action. Concurrent operations of one kind share a task, so that an outage is logged once. */
+  /**
+   * The active background tasks, by the name of their action. Concurrent operations of one kind share a task, so that
+   * an outage is logged once.
+   */
   readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
   #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
 
@@ -37,7 +40,7 @@ export class GroupHealth {
     monitorOf(context).workers.add(this)
   }
 
-  /** The task counts toward the member's health until `release`. */
+  /** Returns the shared background task for an action. Its state counts toward the member's health until `release`. */
   acquire(action: string): BackgroundTask {
     const shared = this.#tasks.get(action) ?? {
       task: new BackgroundTask(this.#context, {
@@ -56,7 +59,10 @@ export class GroupHealth {
     if (--this.#tasks.get(action)!.users === 0) this.#tasks.delete(action)
   }
 
-  /** `BackgroundTask.retryUntilStopped`, on the shared task of `action`. */
+  /**
+   * Retries an operation until it succeeds or is stopped (see `BackgroundTask.retryUntilStopped`), and reports its
+   * failures through the task that all operations of this `action` share.
+   */
   async retryUntilStopped<Result>(
     action: string,
     signal: AbortSignal,
@@ -74,7 +80,7 @@ export class GroupHealth {
     reportTrouble(this.#context, this.#onTrouble, { ...report, where: this.#rows.where })
   }
 
-  /** The member cannot continue. It stays `failed` until it is closed. */
+  /** Records a fatal error. The member's health stays `failed` until it is closed. */
   fail(error: unknown): void {
     if (this.#fatal !== undefined) return
     const sinceMs = Math.round(this.#context.runtime.clock.wallMs())

@@ -1,17 +1,26 @@
 /** Bounds the memory of one member. The simulator and tests use smaller values, to reach them with few events. */
 export interface GroupLimits {
   /**
-   * Size of the buffered events, each counted with `EVENT_OVERHEAD_BYTES`. Beyond it, the longest per-key queues are
-   * left in the log.
+   * The maximum total size of the buffered events, including `EVENT_OVERHEAD_BYTES` for each. Beyond it, events are
+   * evicted from the longest per-key queues, and read from the log again later.
    */
   readonly bufferBytes: number
-  /** Payloads kept for events that wait for a retry. Beyond it, a retry reads its payload from the log again. */
+  /**
+   * The maximum total size of the payloads that are kept in memory for events that wait for a retry. Beyond it, a retry
+   * reads its payload from the log again.
+   */
   readonly retryBytes: number
-  /** Keys that wait for a free handler. Reading further would not start any event sooner. */
+  /**
+   * Reading the log pauses once this many keys wait for a free handler, because reading further would not start any
+   * event sooner.
+   */
   readonly readyKeys: number
-  /** Keys with unfinished events, including those that wait for a retry. */
+  /** The maximum number of keys with unfinished events, including those that wait for a retry. */
   readonly keys: number
-  /** Done rows that a slot remembers. The others are found by a scan when they can be deleted. */
+  /**
+   * How many rows that mark single events as done are remembered in memory per slot (virtual partition), for later
+   * deletion. Further rows are found by scanning the store.
+   */
   readonly doneRows: number
 }
 

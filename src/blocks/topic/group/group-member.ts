@@ -34,13 +34,18 @@ export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
   readonly topic: string
   readonly group: string
   readonly concurrency: number
-  /** Called after each membership poll. */
+  /** Called each time the member has polled the group's membership rows. */
   readonly onPoll: () => void
-  /** Limits the polling interval of a stable group, if `onPoll` has periodic work. */
+  /**
+   * An upper limit for the polling interval while the group is not rebalancing. Set it if `onPoll` has periodic work.
+   */
   readonly stablePollMsMax: number | undefined
 }
 
-/** A member of a consumer group. It reads the events of its assigned slots, and delivers each until it is done. */
+/**
+ * A member of a consumer group. It reads the events of the slots (virtual partitions) that are assigned to it, and
+ * delivers each event to the handler until it is done.
+ */
 export class GroupMember<Data> implements Closable {
   /** Rejects if events were removed before the group handled them, or if the group was deleted. */
   readonly ended: Promise<void>
@@ -58,13 +63,18 @@ export class GroupMember<Data> implements Closable {
   readonly #session: ClaimSession
   readonly #membership: Membership
   readonly #slots = new Map<number, Slot>()
-  /** The delivery of the first event of each lane, from its first attempt on. */
+  /**
+   * For each key's queue (lane), the delivery state of its first event, from the first attempt until the event is done.
+   */
   readonly #deliveries = new Map<Lane, Delivery<Data>>()
-  /** Slots whose position is malformed, each with the timer after which it is read again. */
+  /**
+   * The slots (virtual partitions) whose stored offsets are malformed, each with the timer after which they are read
+   * again.
+   */
   readonly #malformed = new Map<number, Timer>()
   /**
-   * The keys of the replay rows that are already queued. A slot that is lost and reassigned is a new `Slot` object, so
-   * its replays are queued again.
+   * For each slot, the row keys of the replayed dead letters that are already queued, so that none is queued twice. A
+   * slot that is lost and reassigned is a new `Slot` object, so its replays are queued again.
    */
   readonly #replaying = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()
@@ -125,7 +135,7 @@ export class GroupMember<Data> implements Closable {
     })
     void this.#membership.ended.then(() => {
       if (this.#isClosing) return
-      // The store was closed, or the group was deleted.
+      // The membership ended without a call of `close`: the store was closed, or the group was deleted.
       this.#stop()
       this.#committer.close()
       if (!health.hasFailed) health.close()
@@ -133,7 +143,7 @@ export class GroupMember<Data> implements Closable {
     })
   }
 
-  /** Waits for the handlers in flight, and hands the slots over to the other members. */
+  /** Waits for the handlers in flight, and hands this member's share of the keys over to the other members. */
   close(options?: CloseOptions): Promise<void> {
     return this.#closable.close(options)
   }
@@ -142,7 +152,9 @@ export class GroupMember<Data> implements Closable {
     return this.close()
   }
 
-  /** Stops waiting for the handlers in flight, so that their slots drain at once. */
+  /**
+   * Interrupts the handlers in flight, so that shutdown can hand their slots (virtual partitions) over without waiting.
+   */
   #interrupt(reason: DureError): void {
     for (const run of this.#options.runs) run.interrupt(reason)
     for (const slot of this.#slots.values()) slot.abortHandlers(reason)
@@ -223,8 +235,8 @@ export class GroupMember<Data> implements Closable {
   }
 
   /**
-   * Handles a slot whose position is malformed. The slot is released after a delay and acquired again, which rereads
-   * the position. The other slots continue.
+   * Handles a slot (virtual partition) whose stored offsets are malformed. The slot is released after a delay and
+   * acquired again, which reads the offsets again. The other slots continue.
    */
   #retryMalformed(owned: OwnedSlot, error: unknown): void {
     const delayMs = this.#health.acquire(READ_POSITION).failed(error)
@@ -237,7 +249,10 @@ export class GroupMember<Data> implements Closable {
     if (this.#malformed.delete(number)) this.#health.release(READ_POSITION)
   }
 
-  /** Drains slots and hands them over. A slot with a slow handler does not delay the others. */
+  /**
+   * Waits for the running handlers of these slots (virtual partitions), and hands each slot over to its next owner. A
+   * slot with a slow handler does not delay the others.
+   */
   async #revoke(
     numbers: readonly number[],
     release: (slots: readonly number[]) => Promise<void>,
@@ -268,7 +283,8 @@ export class GroupMember<Data> implements Closable {
     await Promise.all(
       slots.map(async (slot) => {
         if (slot.signal.aborted) return
-        // The write is not retried: without the row, events only get extra attempts.
+        // Store the attempt counts for the next owner. A failed write is not retried, because the only consequence is
+        // that failing events get extra attempts.
         await slot.failures
           .handOver(this.#context.store, slot.done, slot.owned.owner)
           .catch((err: unknown) => {

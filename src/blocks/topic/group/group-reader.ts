@@ -19,15 +19,18 @@ interface ReaderDependencies {
   readonly readyKeysMax: number
   /** Returns the number of keys that wait for a free handler. */
   readonly readyKeys: () => number
-  /** Called when slots have advanced without finishing an event. */
+  /**
+   * Called when reading has made progress that can be committed even though no handler has finished, for example by
+   * skipping the events of other members.
+   */
   readonly advanced: () => void
   /** Called when events were removed before the group handled them. */
   readonly compacted: (error: unknown) => void
 }
 
 /**
- * Fills the buffer of a member. The main reader follows the log for all slots, and scans go back for the keys that it
- * skipped.
+ * Reads a topic's log into a member's event buffer. The main reader follows the end of the log for all of the member's
+ * keys. Separate scans go back for the events that did not fit into the buffer.
  */
 export class GroupReader {
   readonly #context: TopicContext
@@ -44,7 +47,10 @@ export class GroupReader {
     this.#dependencies = dependencies
   }
 
-  /** Restarts the main reader at the earliest event that any slot has not seen. */
+  /**
+   * Restarts reading the log, from the earliest position that any of the member's slots (virtual partitions) still
+   * needs.
+   */
   restart(): void {
     this.#stop()
     if (this.#closing.signal.aborted || this.#dependencies.slots.size === 0) return
@@ -58,7 +64,7 @@ export class GroupReader {
     this.wake()
   }
 
-  /** Call it when the buffer may have room again. */
+  /** Resumes reading the log if it was paused. Call it when the event buffer may have room again. */
   wake(): void {
     if (!this.#isScanning && this.#isScanDue) void this.#scanWhileDue()
     if (this.#resume !== undefined && !this.#mustWait) this.#resumeNow()
@@ -85,8 +91,8 @@ export class GroupReader {
   }
 
   /**
-   * While other keys keep the handlers busy, a scan waits for about one round of them, and then serves many lanes at
-   * once.
+   * Whether to scan the log now for keys that are running out of buffered events. While other keys keep the handlers
+   * busy, the scan is put off until each of those has had about one turn, so that one scan serves many keys.
    */
   get #isScanDue(): boolean {
     const { buffer, readyKeys } = this.#dependencies
@@ -112,7 +118,10 @@ export class GroupReader {
     health.release(READ)
   }
 
-  /** A reader that follows an idle topic yields nothing, so it cannot show that a failure is over. */
+  /**
+   * Makes one bounded read after a failure, to report that the log is readable again. The normal reader cannot show
+   * that, because it yields nothing while the topic is idle.
+   */
   async #probe(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { log } = this.#context
     const { topic } = this.#dependencies
@@ -136,7 +145,8 @@ export class GroupReader {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))
-        // After a restart, the new reader takes over. It may start earlier, for slots that were acquired meanwhile.
+        // Stop if the reader was restarted. The new reader may start earlier in the log, for slots that this member has
+        // acquired meanwhile.
         if (signal.aborted) return
         next = after(next, event)
         const slot = slots.get(slotOf(event.key))

@@ -30,12 +30,15 @@ export class GroupRows {
     return `group ${this.group} of topic ${this.topic}`
   }
 
-  /** A row that is never written. Deleting it tests for write access. */
+  /** The key of a row that is never written. Deleting it is a harmless way to test for write access to the group. */
   get accessProbe(): Uint8Array {
     return this.#key('access')
   }
 
-  /** The rows that every member watches: members, slot owners and replayed dead letters. They share a prefix so that one watch covers them. */
+  /**
+   * The key range that every member watches: the members, the owners of the slots (virtual partitions) and the replayed
+   * dead letters. These rows share a prefix so that one watch covers them.
+   */
   get membership(): KeyRange {
     return prefixRange(this.#key('members'))
   }
@@ -49,13 +52,16 @@ export class GroupRows {
   }
 
   /**
-   * A replayed dead letter that waits to be handled. The rows of a slot sort by offset, which keeps the order of a key.
+   * The key of a replayed dead letter that waits to be handled. These rows sort by offset within a slot, so events with
+   * the same key are replayed in order.
    */
   replay(slot: number, event: EventPlace): Uint8Array {
     return this.#key('members', 'again', twoDigits(slot), ...offsetParts(event))
   }
 
-  /** The committed offsets of a slot: all of its events before this position are done. */
+  /**
+   * The key of the committed offsets of a slot (virtual partition). All of its events before those offsets are done.
+   */
   position(slot: number): Uint8Array {
     return this.#key('progress', 'position', twoDigits(slot))
   }
@@ -64,7 +70,10 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'position', ''))
   }
 
-  /** See `Checkpoint`. It is among the progress rows, so that every release deletes it together with the group. */
+  /**
+   * The key of a slot's `Checkpoint`. It is under the `progress` prefix so that earlier Dure versions, which do not
+   * know checkpoints, also delete it together with the group.
+   */
   checkpoint(slot: number): Uint8Array {
     return this.#key('progress', 'checkpoint', twoDigits(slot))
   }
@@ -73,7 +82,7 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'checkpoint', ''))
   }
 
-  /** A done row, which marks an event at or after the slot's committed position as done. */
+  /** The key of the row that marks one event as done while the committed offset has not passed it yet. */
   done(slot: number, event: EventPlace): Uint8Array {
     return this.#key('progress', 'done', twoDigits(slot), ...offsetParts(event))
   }
@@ -86,12 +95,14 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'done', ''))
   }
 
-  /** The range of all positions, checkpoints and done rows. */
+  /**
+   * The key range of all rows that record which events are done: committed offsets, checkpoints and per-event markers.
+   */
   get progress(): KeyRange {
     return prefixRange(this.#key('progress', ''))
   }
 
-  /** The attempt counts of a slot's failing events, as stored by its previous owner. */
+  /** The key of the row in which a member passes the attempt counts of failing events to the slot's next owner. */
   failures(slot: number): Uint8Array {
     return this.#key('failures', twoDigits(slot))
   }
@@ -109,7 +120,9 @@ export class GroupRows {
     return prefixRange(this.#key('dead', ''))
   }
 
-  /** An event that was delivered to a remote consumer, or the outcome of that delivery. The row has a TTL. */
+  /**
+   * The key of the row that tracks one event's delivery to a remote consumer, and then its outcome. The row has a TTL.
+   */
   delivery(receipt: string): Uint8Array {
     return this.#key('remote', receipt)
   }
@@ -128,8 +141,8 @@ export class GroupRows {
 export const partsOf = (key: Uint8Array): readonly string[] => text(key).split('\0').slice(3)
 
 /**
- * Parses the partition and offset from the key of a done row, a dead letter or a replayed event. Returns undefined if
- * the key is malformed.
+ * Parses an event's partition and offset from the key of its done marker, dead letter or replay row. Returns undefined
+ * if the key is malformed.
  */
 export function offsetOfKey(key: Uint8Array): EventPlace | undefined {
   const [, partition, offset] = /\0(\d{1,6})\0(\d{15})$/.exec(text(key)) ?? []

@@ -4,11 +4,20 @@ import { ClaimSession } from '../../core/claim/claim-session.ts'
 import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { SLOTS } from './group-rows.ts'
 
-/** A member has one row of its own, and one for each slot that it owns. */
+/**
+ * The maximum number of leased rows per group member: its membership row, and one for each slot (virtual partition)
+ * that it owns.
+ */
 const ROWS_PER_MEMBER = SLOTS + 1
-/** Most of the client's own lease is left to its locks, elections and services. */
+/**
+ * How many group members share the client's main session. The number is low so that most of the keys that its lease can
+ * hold remain for the client's locks, elections and services.
+ */
 const MEMBERS_ON_CLIENT_SESSION = 16
-/** The margin is for rows of closed members that have not been deleted yet. */
+/**
+ * How many group members share one additional session. A fifth of its lease's key limit is reserved for rows of closed
+ * members that have not been deleted yet.
+ */
 const MEMBERS_PER_SESSION = Math.floor((0.8 * limits.leaseKeysMax) / ROWS_PER_MEMBER)
 
 const CONCURRENCY = 32
@@ -60,13 +69,16 @@ export class GroupSessions {
     return pooled.session
   }
 
-  /** An additional session is closed with its last member. */
+  /**
+   * Called when a member stops using its session. A session that was opened just for group members is closed when its
+   * last member leaves.
+   */
   async release(session: ClaimSession): Promise<void> {
     const index = this.#sessions.findIndex((pooled) => pooled.session === session)
     this.#members--
     if (++this.#sessions[index]!.freeCapacity < MEMBERS_PER_SESSION) return
     this.#sessions.splice(index, 1)
-    // A lease that cannot be released is no longer kept alive, and expires.
+    // An error is ignored: a lease that cannot be released is no longer kept alive, and expires.
     await session.close().catch(() => undefined)
   }
 }

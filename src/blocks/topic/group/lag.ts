@@ -4,9 +4,15 @@ import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-va
 import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
-/** Maximum number of events read to compute the lag. Reading is needed where some slots are ahead of others. */
+/**
+ * The maximum number of events that are read to compute the lag. Events must be read and checked one by one where the
+ * group's slots (virtual partitions) have different offsets.
+ */
 const EVENTS_MAX = 10_000
-/** A group has more progress rows than this only behind a blocked key, where a checkpoint covers all but the latest. */
+/**
+ * The maximum number of progress rows that are read to compute the lag. A group has more only while one key blocks its
+ * offsets, and then a checkpoint already covers all but the latest rows.
+ */
 const ROWS_MAX = 10_000
 
 /** The lag of a consumer group. It is computed from the store and the log, so it needs no running member. */
@@ -17,7 +23,10 @@ export interface Lag {
   readonly oldestAtMs: number | undefined
 }
 
-/** Computes the lag from a snapshot of the group's progress, against an extent of the log that was read just before. */
+/**
+ * Computes a group's lag by comparing its stored progress with the start and end offsets of the log, which the caller
+ * has read just before.
+ */
 export async function lagOf(
   store: KeyValueStore,
   log: EventLog,
@@ -28,7 +37,7 @@ export async function lagOf(
   const { eventsMax = EVENTS_MAX, ...options } = readOptions
   const progress = await StoredProgress.read(store, rows, { ...options, limit: ROWS_MAX })
   const first = later(progress.first, start)
-  // From this position on, only events with a done row are done.
+  // From `last` on, no committed offset or checkpoint applies, so an event is done only if it has its own done marker.
   const last = earlier(later(progress.last, start), end)
   const doneAfter = progress.doneRows.filter((row) => !isBefore(row, last) && isBefore(row, end))
   let events = countBetween(last, end) - doneAfter.length
@@ -44,13 +53,15 @@ export async function lagOf(
     }
   }
   if (events > 0 && oldestAtMs === undefined) {
-    // One more event than there are done rows must include an unhandled one, unless the offsets have gaps.
+    // Find the oldest unhandled event. If n events are marked as done, it is among the next n + 1. In a log whose
+    // offsets may have gaps (Kafka), read up to the end instead.
     const to = log.guarantees.atomic ? last.map((offset) => offset + doneAfter.length + 1) : end
     for await (const found of log.read(rows.topic, { from: last, to })) {
       oldestAtMs = found.find((event) => !progress.isDone(event))?.timeMs
       if (oldestAtMs !== undefined) break
     }
-    // In Kafka, transaction markers occupy offsets but are not events.
+    // No unhandled event was found, so the lag is zero. The remaining offsets are Kafka transaction markers, not
+    // events.
     if (oldestAtMs === undefined) events = 0
   }
   return { events, oldestAtMs }

@@ -1,16 +1,19 @@
 import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 
-/** An event in memory. */
+/** An unfinished event in the in-memory queue (lane) of its key. */
 export interface Entry {
   /** The event. Its `data` is empty or truncated while `isUnloaded` is true. */
   event: LogEvent
   isUnloaded?: boolean
-  /** The position of the event. Earlier events of its key are done, or precede it in the lane. */
+  /**
+   * The log position from which this event would be read again. Earlier events of its key are done, or precede it in
+   * the key's queue.
+   */
   readonly from: LogPosition
   /**
-   * For a replayed dead letter, the row that holds it. Such an event is not read from the log, and does not hold the
-   * position back.
+   * For a replayed dead letter, the row that holds it. Such an event is not read from the log, and does not keep the
+   * committed offset from advancing.
    */
   readonly replay?: Comparison
   /** The size that the entry counts toward the limit of the buffer. */

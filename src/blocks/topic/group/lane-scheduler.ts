@@ -9,21 +9,25 @@ interface LaneSchedulerOptions {
   readonly concurrency: number
   readonly breaker: CircuitBreaker
   /**
-   * Makes one attempt at the first event of a lane. Resolves to the delay until its retry, or undefined if there is
-   * none. Never rejects.
+   * Makes one attempt to handle the first event in a key's queue (lane). Resolves to the delay until its retry, or
+   * undefined if there is none. Never rejects.
    */
   readonly attempt: (lane: Lane) => Promise<number | undefined>
-  /** Applies the result of an attempt to its lane. It is called in the microtask in which the lane is queued again. */
+  /**
+   * Applies the result of an attempt to the key's queue (lane). It is called synchronously with scheduling that queue
+   * again, so no other code sees the state in between.
+   */
   readonly applyOutcome: (lane: Lane, isDone: boolean) => void
-  /** The attempts so far of a lane that waits for a retry. */
+  /** Returns the attempt counts of the event that waits for a retry in this key's queue (lane). */
   readonly attemptsOf: (lane: Lane) => AttemptCounts
-  /** Called after each attempt, once the next ones have started. */
+  /** Called after each attempt to handle an event, once the scheduler has started the next attempts. */
   readonly attempted: () => void
 }
 
 /**
- * Decides which lanes run. Keys are scheduled round-robin, one event at a time. First attempts and retries alternate,
- * so that neither can starve the other. While the circuit breaker is open, retries are held back except for its probes.
+ * Decides which key's queue of events (lane) is handled next. Keys are scheduled round-robin, one event at a time.
+ * First attempts and retries alternate, so that neither can starve the other. While the circuit breaker is open,
+ * retries are held back except for its probes.
  */
 export class LaneScheduler {
   readonly #runtime: BlockRuntime
@@ -32,7 +36,10 @@ export class LaneScheduler {
   #retries: Lane[] = []
   readonly #backingOff = new Map<Lane, Timer>()
   readonly #heldBack = new Set<Lane>()
-  /** Lanes whose slot is paused, or whose key still has a handler in flight from before the slot was lost. */
+  /**
+   * The per-key queues that may not run now: their slot (virtual partition) is paused for a rebalance, or a handler for
+   * the key is still running from before this member lost and regained the slot.
+   */
   #suspended: Lane[] = []
   readonly #runningKeys = new Set<string>()
   readonly #idle = withResolvers<void>()
@@ -45,18 +52,18 @@ export class LaneScheduler {
     this.#options = options
   }
 
-  /** The number of lanes that wait for a free handler to make a first attempt. */
+  /** The number of keys whose next event waits for a free handler to make its first attempt. */
   get readyCount(): number {
     return this.#ready.length
   }
 
-  /** Schedules a lane that has a new first event. */
+  /** Schedules a key's queue (lane) after a new event has reached its head. */
   add(lane: Lane): void {
     this.#ready.push(lane)
     this.#dispatch()
   }
 
-  /** Requeues the suspended lanes, which may be able to run again. */
+  /** Schedules the suspended per-key queues again, because whatever blocked them may have ended. */
   resume(): void {
     this.#requeue(() => true)
     this.#dispatch()

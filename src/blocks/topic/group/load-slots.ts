@@ -12,10 +12,16 @@ import type { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf } from './group-rows.ts'
 import type { SlotStart } from './slot.ts'
 
-/** A slot cannot start without its position: any guess would skip events, or repeat confirmed ones. */
+/**
+ * The stored state from which a member starts a slot (virtual partition), or the error if its committed offsets are
+ * malformed. The slot cannot start then: guessing the offsets would skip events, or repeat confirmed ones.
+ */
 export type LoadedSlot = SlotStart | { readonly malformed: unknown }
 
-/** Reads the rows of slots that a member has just acquired. Returns undefined if the group was deleted. */
+/**
+ * Reads the stored progress of the slots (virtual partitions) that a member has just acquired. Returns undefined if the
+ * group was deleted.
+ */
 export async function loadSlots(
   store: KeyValueStore,
   rows: GroupRows,
@@ -41,7 +47,9 @@ export async function loadSlots(
     slots.map((slot) => (anyDone.size > 0 ? DoneRows.end(store, rows, slot) : [])),
   )
 
-  /** Decodes a row that is safe to ignore: without it, events are only redelivered or get extra attempts. */
+  /**
+   * Decodes a row that can be ignored if it is malformed, because losing it only causes redeliveries or extra attempts.
+   */
   const optional = <Value>(row: StoredRow | undefined, decode: (row: StoredRow) => Value) => {
     try {
       return row && decode(row)

@@ -17,22 +17,38 @@ import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
 
-/** The polling interval. It is the fallback for a watch that is slow, or ends without a change. */
+/**
+ * How often a member rereads the group's membership rows. Polling is the fallback for a watch that is slow, or that
+ * ends without reporting a change.
+ */
 const POLL_MS = 5_000
-/** A client with many members polls less often, so that it makes about 30 polls per second at most. */
+/**
+ * The polling interval per group member in this client, used when the total exceeds `POLL_MS`. It limits a client with
+ * many members to about 30 polls per second.
+ */
 const POLL_MS_PER_MEMBER = 30
-/** The same for stable groups, where only a watched change or the end of the lease can require a step. */
+/**
+ * The polling interval per group member in this client, for groups that are not rebalancing. It can be longer, because
+ * such a group needs action only after a change that the watch reports, or when the lease ends.
+ */
 const STABLE_POLL_MS_PER_MEMBER = 300
 /**
- * How long to retry releasing slots while the store fails. Remaining rows are deleted later, or expire with the lease.
+ * How long a member retries releasing its slots (virtual partitions) while the store fails. Ownership rows that remain
+ * are deleted later, or expire with the lease.
  */
 const RELEASE_TIMEOUT_MS = 10_000
 
-/** A slot that this member owns for as long as its owner row has the version in `owner`. */
+/**
+ * A slot (virtual partition) that this member owns. Ownership lasts as long as the slot's owner row in the store has
+ * the version in `owner`.
+ */
 export interface OwnedSlot {
   readonly slot: number
   owner: Comparison
-  /** Rewrites the owner row, which fences off in-flight commits that compare its previous version. */
+  /**
+   * The write that gives the slot's owner row a new version. It fences off in-flight commits, which are conditional on
+   * the previous version.
+   */
   readonly renewal: Operation
   readonly lease: Lease
   /**
@@ -43,7 +59,7 @@ export interface OwnedSlot {
 }
 
 export interface MembershipEvents {
-  /** Called when this member has acquired slots. */
+  /** Called when this member has acquired slots (virtual partitions), so that it starts handling their events. */
   assigned(slots: readonly OwnedSlot[]): Promise<void>
   /**
    * Called when slots must move to other members. Resolves when their handlers have finished and no more will start.
@@ -57,22 +73,25 @@ export interface MembershipEvents {
 interface MembershipOptions {
   readonly health?: GroupHealth
   readonly sessions?: GroupSessions
-  /** Limits the longer polling interval of a stable group. */
+  /** An upper limit for the polling interval, which grows while the group is not rebalancing. */
   readonly stablePollMsMax?: number | undefined
 }
 
-/** The result of a poll that found no step to take. */
+/** The result of a membership poll in which this member had nothing to change. */
 interface PollResult {
   /** The cursor from which to watch for changes. */
   readonly cursor: Cursor
   readonly lease: Lease
-  /** Whether every slot is owned by its assigned member, and no replay is pending. */
+  /**
+   * Whether rebalancing is complete: every slot is owned by its assigned member, and no replayed dead letter is
+   * pending.
+   */
   readonly isStable: boolean
 }
 
 /**
- * Rebalances the slots of a consumer group without a coordinator. Each member reads the member list, computes the
- * assignment, acquires the slots assigned to it, and releases the others.
+ * Rebalances the slots (virtual partitions) of a consumer group without a coordinator. Each member reads the member
+ * list, computes the assignment, acquires the slots assigned to it, and releases the others.
  */
 export class Membership {
   /** Resolves when the membership or the store is closed. */
@@ -89,9 +108,12 @@ export class Membership {
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   readonly #stablePollMsMax: number
-  /** Ends the wait for a change. */
+  /** Aborting it ends the wait between two membership polls early. */
   #waking = new AbortController()
-  /** The last session in which a commit that joins the group or acquires slots had an unknown outcome. */
+  /**
+   * The last session in which a commit that joins the group or acquires slots had an unknown outcome. It is fenced off
+   * when this member leaves, so that the commit cannot apply afterwards.
+   */
   #sessionInDoubt: Session | undefined
 
   constructor(
@@ -115,12 +137,15 @@ export class Membership {
     this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
-      // Only a poll that finds nothing to change counts as a success.
+      // The loop is inside the task so that only a poll with nothing left to change is reported as a success.
       while (!signal.aborted) await this.#pollAndWait()
     })
   }
 
-  /** Leaves the group, so that other members can acquire the slots immediately. All slots are revoked first. */
+  /**
+   * Leaves the group. It first waits for the running handlers and releases all slots (virtual partitions), so that
+   * other members can acquire them immediately.
+   */
   async close(): Promise<void> {
     this.#closing.abort()
     this.#waking.abort()
@@ -131,8 +156,8 @@ export class Membership {
   }
 
   /**
-   * Deletes the rows of this member, which the group would otherwise wait for. They are found by a scan, because a
-   * commit with an unknown outcome may have written some.
+   * Deletes this member's membership and ownership rows, so that the group need not wait for them to expire. They are
+   * looked up in the store, because a commit with an unknown outcome may have written some.
    */
   async #removeRows(): Promise<void> {
     const { store } = this.#context
@@ -175,12 +200,16 @@ export class Membership {
       waitMs,
       dueInMs: Number.POSITIVE_INFINITY,
       signal: waking.signal,
-      // A member without slots has no other way to notice an outage or the end of its lease before a distant poll.
+      // If the next poll is far away, also wake when the lease ends. A member that owns no slots has no other way to
+      // notice that, or an outage of the store.
       leaseSignal: spreadMs > POLL_MS ? polled.lease.signal : undefined,
     })
   }
 
-  /** Takes one step toward this member's assignment. Returns a result only if none is needed. */
+  /**
+   * Reads the group's membership, and takes one step toward this member's assignment, such as joining or acquiring
+   * slots. Returns a result only if no step was needed; otherwise the caller polls again at once.
+   */
   async #poll(): Promise<PollResult | undefined> {
     if (this.#closing.signal.aborted) return undefined
     const { store } = this.#context
@@ -201,12 +230,14 @@ export class Membership {
       } else if (kind === 'again') replays.push(row)
     }
     if (!members.includes(this.#id)) return void (await this.#join(session))
-    // These rows remain from a commit that acquired or released the slots, and whose response was lost.
+    // Delete ownership rows that name this member although it does not hold their slots. They remain from a commit that
+    // acquired or released the slots, and whose response was lost.
     if (orphaned.length > 0)
       return void (await Promise.all(orphaned.map((owner) => this.#deleteOwners([owner]))))
     const assignment = assignSlots(SLOTS, members, owners)
     const assignedSlots = [...assignment].filter(([, member]) => member === this.#id).map(([slot]) => slot)
-    // The revocation is not awaited: slow handlers must delay only their own slots.
+    // Release the slots that are now assigned to other members. This is not awaited, so that a slow handler delays only
+    // its own slot.
     this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
     const free = assignedSlots.filter((slot) => !owners.has(slot))
     if (free.length > 0) return void (await this.#acquire(free, session))
@@ -223,7 +254,9 @@ export class Membership {
       comparisons: [fencingRow],
       operations: [{ kind: 'put', key, value, lease }],
     })
-    // Fencing a newer session would fail the joins of the other members that share it, which would do the same in turn.
+    // The join failed because the session's fencing row has changed. `recoverFromMismatch` rewrites that row only if
+    // its version is unexpected. Rewriting it every time would fail the joins of other members that share the session,
+    // and they would do the same in turn.
     if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
   }
 
@@ -290,7 +323,8 @@ export class Membership {
         operation,
       )
     const held = slots.filter((owned) => this.#owned.get(owned.slot) === owned)
-    // One commit releases all slots. It fails if any of them was lost, and they are then released one by one.
+    // Try to release all slots in one commit. It fails if this member has lost any of them, and they are then released
+    // one by one.
     const all =
       held.length > 1
         ? await retry(held[0]!, () => this.#deleteOwners(held.map(({ owner }) => owner)))
@@ -299,7 +333,8 @@ export class Membership {
       if (!all?.committed) await retry(owned, () => this.#deleteOwners([owned.owner]))
       owned.lost()
     }
-    // Slots with slow handlers remain. Other members acquire the released slots only after this one has left the list.
+    // If this member is closing and still holds slots with slow handlers, remove it from the member list now. Otherwise
+    // the slots that it has just released would stay assigned to it, and no other member would acquire them.
     if (this.#closing.signal.aborted && this.#owned.size > 0 && held.length > 0)
       await retry(held[0]!, () => this.#context.store.delete(this.#rows.member(this.#id)))
     timer.cancel()

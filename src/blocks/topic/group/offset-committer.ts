@@ -13,13 +13,16 @@ import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
 import type { Slot } from './slot.ts'
 
-/** The interval for committing checkpoints, and the positions of slots that advanced without events of their own. */
+/**
+ * The interval of periodic commits. They store checkpoints, and the offsets of slots (virtual partitions) that advanced
+ * only by skipping other slots' events.
+ */
 const COMMIT_INTERVAL_MS = 1_000
-/** A checkpoint is also written after this many events of its slot. */
+/** The number of finished events in one slot after which its checkpoint is written without waiting for the interval. */
 const CHECKPOINT_EVENTS = 500
 const STORE = 'store its position'
 
-/** The changes that one commit stores for a slot. */
+/** The progress that one offset commit stores for a slot (virtual partition). */
 interface SlotUpdate {
   readonly slot: Slot
   readonly done: LogPosition
@@ -30,7 +33,8 @@ interface SlotUpdate {
 }
 
 /**
- * Commits the positions (offsets) of slots. One commit is in flight at a time, and covers all slots that have advanced.
+ * Commits a member's offsets, which are stored per slot (virtual partition). One commit is in flight at a time, and
+ * covers all slots that have advanced.
  */
 export class OffsetCommitter {
   readonly #context: BlockContext
@@ -60,13 +64,15 @@ export class OffsetCommitter {
     this.#limit = limit
   }
 
-  /** Starts a commit, because an event is done. */
+  /** Called when an event is done. Starts an offset commit at once. */
   eventFinished(): void {
     this.advanced()
     this.#start()
   }
 
-  /** Schedules a commit for the end of the interval, because the reader has advanced. */
+  /**
+   * Called when reading the log has made progress. Schedules a periodic offset commit, unless one is scheduled already.
+   */
   advanced(): void {
     if (this.#isClosed) return
     this.#intervalTimer ??= this.#context.runtime.timer(COMMIT_INTERVAL_MS, () => {
@@ -89,7 +95,10 @@ export class OffsetCommitter {
     })
   }
 
-  /** Rewrites the owner row of a slot. If that fails permanently, the slot is released, which has the same effect. */
+  /**
+   * Fences off all running attempts in a slot (virtual partition) by rewriting its owner row. If that fails
+   * permanently, the slot is released, which fences them off too.
+   */
   async renewOwner(slot: Slot): Promise<void> {
     const { owner } = slot.owned
     slot.isRenewalDue = true
@@ -118,7 +127,7 @@ export class OffsetCommitter {
     this.#isStoring = false
   }
 
-  /** Returns the delay before the next commit. */
+  /** Makes one offset commit. Returns the delay before the next, which is 0 unless this one failed. */
   async #storeOnce(task: BackgroundTask): Promise<number> {
     const flushes = this.#flushes.splice(0)
     const isCheckpointDue = this.#isCheckpointDue
@@ -145,7 +154,8 @@ export class OffsetCommitter {
   }
 
   async #commit(updates: readonly SlotUpdate[]): Promise<boolean> {
-    // Comparing the position row keeps an earlier, delayed commit from moving a position backward.
+    // The commit is conditional on each slot's ownership, and on the version of its offsets row, so that an earlier,
+    // delayed commit cannot move the offsets backward.
     const comparisons = updates.flatMap(({ slot }) => [slot.owned.owner, slot.row])
     const operations: Operation[] = []
     const renewals = updates.map(({ slot, done, checkpoint, dropsCheckpoint }) => {
@@ -158,8 +168,9 @@ export class OffsetCommitter {
           value: encodeCheckpoint(checkpoint),
         })
       else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
-      // Renewing the owner row fences off in-doubt confirmations. They could otherwise commit after the position has
-      // passed their event, when no done row is left to reject them.
+      // Rewrite the slot's owner row to fence off `tx.confirm` commits whose outcome is unknown. They could otherwise
+      // apply after the offset has passed their event, when the marker that rejects a second confirmation has been
+      // deleted.
       const renews = slot.isRenewalDue || slot.hasInDoubtBefore(done)
       if (renews) operations.push(slot.owned.renewal)
       return renews
@@ -197,7 +208,10 @@ export class OffsetCommitter {
     return true
   }
 
-  /** Deletes the done rows that the stored positions have passed, and that no slot lists. */
+  /**
+   * Deletes the per-event done markers that the committed offsets have passed, and that were too many to remember in
+   * memory.
+   */
   async #sweep(): Promise<void> {
     this.#isSweeping = true
     const { store } = this.#context
@@ -215,7 +229,7 @@ export class OffsetCommitter {
   }
 }
 
-/** Returns undefined if the store is up to date. */
+/** Computes what the next offset commit must store for a slot. Returns undefined if the store is up to date. */
 function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined {
   const { done, next, checkpointed, finishedCount } = slot
   const isBehind = !isAtLeast(done, next)

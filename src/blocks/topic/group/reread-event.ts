@@ -6,7 +6,9 @@ import type { Entry } from './lane-entry.ts'
 
 export interface MissingEvent {
   readonly error: unknown
-  /** Compaction has removed the event in favor of a later one with the same key. Otherwise it was trimmed. */
+  /**
+   * True if log compaction has removed the event in favor of a later one with the same key; false if it was trimmed.
+   */
   readonly isSuperseded: boolean
 }
 

@@ -11,7 +11,10 @@ import { offsetId } from './group-rows.ts'
 import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 
-/** Starts the name of a keyless event's lane. Keys are well-formed strings, so none starts with a lone surrogate. */
+/**
+ * The prefix of the queue (lane) name for an event without a key. It is a lone surrogate, so it cannot collide with
+ * real keys, which are well-formed strings.
+ */
 const KEYLESS = '\udc00'
 
 export interface SlotStart {
@@ -25,14 +28,17 @@ export interface SlotStart {
 }
 
 /**
- * The in-memory state of a slot that this member owns: how far it has read the log, and which events are unfinished.
+ * The in-memory state of a slot that this member owns: how far it has read the log, and which events are unfinished. A
+ * slot is a virtual partition: the events whose keys hash to its number.
  */
 export class Slot {
   readonly owned: OwnedSlot
   readonly failures: FailedEvents
   readonly doneRows: DoneRows
   readonly drain: Drain
-  /** The lanes by event key. Every event before `next` is either done or in one of them. */
+  /**
+   * The queues of unfinished events, by event key. Every event before `next` is either done or belongs to one of them.
+   */
   readonly lanes = new Map<string, Lane>()
   readonly #losing = new AbortController()
   readonly #aborting = new AbortController()
@@ -41,18 +47,21 @@ export class Slot {
   /** The committed position. */
   stored: LogPosition
   row: Comparison
-  /** The `next` of the stored checkpoint, if there is one. */
+  /** The log position that the slot's stored checkpoint reaches (`Checkpoint.next`), if there is a checkpoint. */
   checkpointed: LogPosition | undefined
   /** Events finished since the last checkpoint. */
   finishedCount = 0
-  /** Asks the next offset commit to rewrite the owner row, which fences off every attempt that has started. */
+  /**
+   * Whether the next offset commit must rewrite the slot's owner row, which fences off every attempt that has started.
+   */
   isRenewalDue = false
   /**
-   * For each partition, the range of offsets with a confirmation in doubt: it had no response, and may still commit.
+   * For each partition, the range of offsets whose events have a `tx.confirm` with an unknown outcome: its commit got
+   * no response, and may still apply.
    */
   readonly #inDoubt = new Map<number, { readonly first: number; readonly last: number }>()
 
-  /** `lost` is called after `signal` has been aborted. */
+  /** `lost` is called when this member loses ownership of the slot, after `signal` has been aborted. */
   constructor(runtime: BlockRuntime, owned: OwnedSlot, start: SlotStart, lost: () => void) {
     const { position, row, checkpoint, doneRows, failures } = start
     this.owned = owned
@@ -64,7 +73,7 @@ export class Slot {
     this.stored = position
     this.checkpointed = checkpoint?.next
     this.#next = later(position, checkpoint?.next ?? [])
-    // Every handler in flight may add a listener to the signal.
+    // Remove the listener limit, because every handler in flight may add a listener to these signals.
     setMaxListeners(0, this.signal, this.handlerSignal)
   }
 
@@ -73,12 +82,15 @@ export class Slot {
     return this.#losing.signal
   }
 
-  /** Aborted with `signal`, and also by a shutdown, during which the slot still commits its offsets. */
+  /**
+   * The abort signal for handlers. It aborts when the slot is lost, and also at a shutdown. It is separate from
+   * `signal` because the slot must still commit its offsets during a shutdown.
+   */
   get handlerSignal(): AbortSignal {
     return this.#aborting.signal
   }
 
-  /** The position of the first event that the slot has not seen. */
+  /** The log position up to which events have been read for this slot. */
   get next(): LogPosition {
     return this.#next
   }
@@ -89,7 +101,8 @@ export class Slot {
     for (const { position } of this.lanes.values()) {
       if (position === undefined || isAtLeast(position, done)) continue
       done = earlier(done, position)
-      // The result is never before the committed position, and blocked lanes tend to come first.
+      // Stop early at the committed position, because the result cannot be earlier. The keys that block it tend to come
+      // first in the map.
       if (isAtLeast(this.stored, done)) break
     }
     return done
@@ -99,7 +112,8 @@ export class Slot {
     const behind = new Map<string, LogPosition>()
     for (const { key, position } of this.lanes.values()) {
       if (position === undefined) continue
-      // A checkpoint names the keys of events, so the lanes of keyless events share one entry.
+      // A checkpoint is keyed by event key. Events without a key each have their own queue, so merge them into one
+      // entry under the empty key.
       const eventKey = key.startsWith(KEYLESS) ? '' : key
       behind.set(eventKey, earlier(behind.get(eventKey) ?? position, position))
     }
@@ -107,21 +121,25 @@ export class Slot {
   }
 
   /**
-   * Returns the name of the lane for a new event. A keyless event gets a lane of its own, so that such events run
-   * concurrently. While a lane for the empty key exists they join it instead, because a scan of its backlog finds them.
+   * Returns the name of the queue (lane) for a new event, which is normally its key. An event without a key gets its
+   * own queue, so that such events run concurrently. But while a queue for the empty key exists they join that one,
+   * because rereading its evicted events from the log would find them again.
    */
   laneKeyOf(event: LogEvent): string {
     return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : event.key
   }
 
-  /** Moves past an event of this slot, and returns its position; undefined if the slot has seen it before. */
+  /**
+   * Advances `next` past an event of this slot, and returns the event's log position. Returns undefined if the event
+   * was already read.
+   */
   advancePast(event: EventPlace): LogPosition | undefined {
     if (isBefore(event, this.#next)) return undefined
     this.#next = after(this.#next, event)
     return this.#next.with(event.partition, event.offset)
   }
 
-  /** Records that the slot has been offered every event before `position`. */
+  /** Advances `next`, after all of this slot's events before `position` have been read. */
   advanceTo(position: LogPosition): void {
     this.#next = later(this.#next, position)
   }
@@ -131,7 +149,7 @@ export class Slot {
     this.#inDoubt.set(partition, { first: Math.min(first, offset), last: Math.max(last, offset) })
   }
 
-  /** Whether an in-doubt confirmation of an event before `position` may still commit. */
+  /** Whether an event before `position` has a `tx.confirm` whose outcome is unknown, and which may still commit. */
   hasInDoubtBefore(position: LogPosition): boolean {
     for (const [partition, { first }] of this.#inDoubt) if (first < (position[partition] ?? 0)) return true
     return false
@@ -159,8 +177,8 @@ export class Slot {
 }
 
 /**
- * The unfinished events of one key, in order: first those in memory, then those of the backlog. Only the first is ever
- * in flight.
+ * The queue of one key's unfinished events, in order: first those in memory (`entries`), then those that are only in
+ * the log (`backlog`). Only the first event is ever being handled.
  */
 export class Lane {
   readonly slot: Slot
@@ -169,7 +187,10 @@ export class Lane {
   backlog: Backlog | undefined
   /** The total size of the entries. */
   sizeBytes = 0
-  /** Set from the first failure of its first event until that event is done. */
+  /**
+   * Set from the first failure of the queue's first event until that event is done. `keptBytes` is the size of the
+   * payload that stays in memory for the retry.
+   */
   retry: { readonly keptBytes: number } | undefined
 
   constructor(slot: Slot, key: string) {

@@ -35,7 +35,8 @@ export function encodeDeadLetter({ event, ...failure }: StoredDeadLetter): Uint8
   if (header.length + data.length > limits.valueBytesMax) {
     if (failure.errorDetails !== undefined && data.length < limits.valueBytesMax)
       return encodeDeadLetter({ ...failure, event, errorDetails: undefined })
-    // Only other programs write such events: Dure's own limit leaves room for the header.
+    // Truncate an event that does not fit in a row. Only programs other than Dure can publish one, because Dure's own
+    // size limit leaves room for the header.
     return encodeDeadLetter({ ...failure, event: truncated(event), isTruncated: true })
   }
   const bytes = new Uint8Array(header.length + data.length)
@@ -51,7 +52,10 @@ const truncated = ({ partition, offset, timeMs, id, key, data }: LogEvent): LogE
   data: data.subarray(0, TRUNCATED_LENGTH),
 })
 
-/** Never throws: a malformed row must not hide the rows after it. */
+/**
+ * Decodes a dead letter. For a malformed row it sets `corruption` instead of throwing, so that the rows after it can
+ * still be listed.
+ */
 export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
   const end = value.indexOf(0x0a)
   try {

@@ -13,7 +13,10 @@ export class StoredProgress {
   readonly #checkpoints = new Map<number, Checkpoint>()
   readonly #done = new Map<string, EventPlace>()
 
-  /** With a `limit`, done rows beyond it are left out. */
+  /**
+   * Reads a group's progress from the store. With `options.limit`, per-event done markers beyond the limit are left
+   * out.
+   */
   static async read(store: KeyValueStore, rows: GroupRows, options: RangeOptions): Promise<StoredProgress> {
     const progress = new StoredProgress()
     let count = 0
@@ -21,7 +24,8 @@ export class StoredProgress {
       progress.#add(row)
       count++
     }
-    // The positions are the last rows of that range.
+    // The committed offsets sort last among the progress rows, so read them separately if the limit may have cut them
+    // off.
     if (count === options.limit)
       for await (const row of store.range(rows.positions, options)) progress.#add(row)
     return progress
@@ -32,7 +36,10 @@ export class StoredProgress {
     return this.#positions.reduce(earlier)
   }
 
-  /** The position from which only events with a done row are done. */
+  /**
+   * The furthest position that any committed offset or checkpoint reaches. A later event is done only if it has its own
+   * done marker.
+   */
   get last(): LogPosition {
     return [...this.#positions, ...[...this.#checkpoints.values()].map(({ next }) => next)].reduce(later)
   }
@@ -58,7 +65,8 @@ export class StoredProgress {
       else if (kind === 'position') this.#positions[slot] = decodePosition(row)
       else if (kind === 'checkpoint') this.#checkpoints.set(slot, decodeCheckpoint(row))
     } catch (error) {
-      // The member that owns the slot reports a malformed row. Here its events count as not done, so the lag shows it.
+      // Skip a malformed row; the group member that needs it reports it. The events that it covers count as not done,
+      // so the problem shows up as lag.
       if (!hasCode(error, 'corrupt')) throw error
     }
   }

@@ -16,9 +16,15 @@ export interface RemoteFailure {
 export interface OpenDelivery {
   readonly state: 'open'
   readonly leaseMs: number
-  /** Set while the event is on its way to a poll of another server, which accepts it with a heartbeat. */
+  /**
+   * Set while the event is being forwarded to a long poll that waits on another server. That server clears it with a
+   * heartbeat.
+   */
   readonly isForwarded?: true | undefined
-  /** The rows of the event's claim, as keys and versions. The first is the owner row of its slot. */
+  /**
+   * The keys and versions of the rows that must be unchanged for an ack to commit. The first is the row that says which
+   * member owns the event's slot (virtual partition).
+   */
   readonly claim: readonly (readonly [string, Version])[]
   /** The operations that confirm the event, as keys and values. Null deletes the key. */
   readonly confirmation: readonly (readonly [string, string | null])[]

@@ -9,9 +9,15 @@ import type { Event } from '../event.ts'
 import { type GroupRows, partsOf } from '../group/group-rows.ts'
 import { decodeDelivery } from './delivery-row.ts'
 
-/** The lease of a forwarded delivery until the server of the poll accepts it, and the TTL of the response. */
+/**
+ * How long the server of a long poll has to accept events that another server has forwarded to it. It is both the
+ * initial lease of those deliveries and the TTL of the row that carries them.
+ */
 export const FORWARD_LEASE_MS = 5_000
-/** The rows are among the delivery rows, so they are deleted with the group. No receipt starts with this character. */
+/**
+ * The name prefix of the rows for forwarded polls. They are stored among the delivery rows, so that they are deleted
+ * with the group. No delivery's name (receipt) starts with this character.
+ */
 const PREFIX = '+'
 
 export interface ReceivedEvent {
@@ -23,22 +29,24 @@ export interface ReceivedEvent {
 /** The stored value of a poll row: first the request, and then the response of another member. */
 type PollRecord = { readonly limit: number } | { readonly events: readonly ReceivedEvent[] }
 
-/** A poll that waits on another server. */
+/** A consumer's long poll that waits for events on another server. */
 export interface ForeignPoll {
   readonly row: Comparison
   readonly limit: number
 }
 
-/** A poll of this server that other members can see. */
+/**
+ * A long poll that waits on this server, and that is published in the store so that other servers can send it events.
+ */
 export interface OwnPoll {
   readonly name: string
   readonly onResponse: () => void
   version?: Version
-  /** Empty if the row has expired. */
+  /** The events that another server has sent to this poll. Empty if the poll's row has expired. */
   response?: readonly ReceivedEvent[]
 }
 
-/** The operation that responds to a poll. Its commit must compare `poll.row`. */
+/** Returns the write that sends events to another server's poll. Its commit must be conditional on `poll.row`. */
 export const putResponse = ({ row }: ForeignPoll, events: readonly ReceivedEvent[]): Operation =>
   putPoll(row.key, { events }, FORWARD_LEASE_MS)
 
@@ -50,8 +58,9 @@ const putPoll = (key: Uint8Array, record: PollRecord, ttlMs: number): Operation 
 })
 
 /**
- * Passes polls between the servers of a group through the store, so that a poll receives the events of every server's
- * slots, and no slot has to move when a load balancer sends the next poll elsewhere.
+ * Forwards consumers' long polls between the servers of a group, through the store. A poll can thus receive events from
+ * whichever server owns their keys, and no rebalance is needed when a load balancer sends the next poll to another
+ * server.
  */
 export class ForwardedPolls {
   readonly #context: BlockContext
@@ -76,12 +85,18 @@ export class ForwardedPolls {
     return this.#foreign.values().next().value
   }
 
-  /** Forgets a foreign poll that has ended, before the watch reports it. */
+  /**
+   * Removes another server's poll from the local list as soon as it is known to have ended, without waiting for the
+   * watch.
+   */
   forget({ row }: ForeignPoll): void {
     this.#foreign.delete(partsOf(row.key)[1]!)
   }
 
-  /** Shows a poll to the other members for `waitMs`. Call `withdraw` when it ends. */
+  /**
+   * Writes a row for a long poll, so that other servers can send it events during the next `waitMs`. Call `withdraw`
+   * when the poll ends.
+   */
   async publish(
     { limit, waitMs, timeoutMs }: { limit: number; waitMs: number; timeoutMs: number | undefined },
     onResponse: () => void,

@@ -11,10 +11,16 @@ import {
   putDelivery,
 } from './delivery-row.ts'
 
-/** The rows are read again this often, in case one expired before the watch began and before its commit returned. */
+/**
+ * How often the delivery rows are read again. The watch alone can miss an expiry: a row may expire before the watch has
+ * begun and before the commit that wrote it has returned.
+ */
 const RESCAN_MS = 5_000
 
-/** The outcome of a delivery: undefined if its row is gone, or `unaccepted` if it was still being forwarded. */
+/**
+ * How a delivery to a remote consumer ended: acked, failed, `unaccepted` if it expired while it was being forwarded to
+ * another server, or undefined if its row is gone otherwise.
+ */
 export type DeliveryOutcome =
   | Exclude<DeliveryRecord, OpenDelivery>
   | { readonly state: 'unaccepted' }
@@ -28,16 +34,22 @@ export interface PollResponse {
 
 interface Tracked {
   readonly end: (outcome: DeliveryOutcome) => void
-  /** Until its commit has returned, a missing row does not mean that the delivery has expired. */
+  /**
+   * Whether the commit that writes the delivery's row has returned. Until then, a missing row does not mean that the
+   * delivery has expired.
+   */
   isStored: boolean
   isForwarded: boolean
 }
 
-/** Creates the delivery rows of one member, and watches them for the outcomes that any process may write. */
+/**
+ * Tracks the events that one group member has delivered to remote consumers. It writes a row for each delivery, and
+ * watches those rows, because any process may write the ack or the failure.
+ */
 export class OpenDeliveries {
   readonly #context: BlockContext
   readonly #rows: GroupRows
-  /** The common start of this member's receipts. */
+  /** The prefix of all delivery ids (receipts) that this member issues. */
   readonly #prefix: string
   readonly #tracked = new Map<string, Tracked>()
   readonly #stopped = new AbortController()
@@ -54,8 +66,9 @@ export class OpenDeliveries {
   }
 
   /**
-   * Writes a row for each delivery in one commit, and returns their receipts. The commit compares the owner rows, so a
-   * member that has been fenced off delivers nothing. In that case it returns which of the deliveries are stale.
+   * Writes a row for each delivery in one commit, and returns their ids (receipts). The commit is conditional on this
+   * member still owning the events' slots, so a member that has been fenced off delivers nothing. In that case it
+   * returns which of the deliveries are stale.
    */
   async open(
     deliveries: readonly { readonly record: OpenDelivery; readonly end: Tracked['end'] }[],
@@ -80,11 +93,13 @@ export class OpenDeliveries {
       result = await this.#context.store.commit({ comparisons, operations }, { timeoutMs })
     } catch (error) {
       if (response !== undefined) {
-        // The response may reach its poll, so the deliveries stay tracked. A rescan ends them if they have no rows.
+        // The commit may have applied, so the events may reach the other server's poll. Keep tracking the deliveries;
+        // the periodic reread ends them if their rows do not exist.
         void this.#fence(response.row, tracked, error)
         return { receipts }
       }
-      // If the rows are written after a timeout, no consumer knows their receipts, and they expire.
+      // Stop tracking the deliveries. If the commit still applies after its timeout, no consumer knows their receipts,
+      // so the rows simply expire.
       for (const receipt of receipts) this.forget(receipt)
       throw error
     }
@@ -97,7 +112,10 @@ export class OpenDeliveries {
     return { receipts }
   }
 
-  /** Deletes the row of a poll after a response to it has failed, so that the response cannot commit later. */
+  /**
+   * Deletes the row of another server's poll after the commit that sends it events has thrown. That commit is
+   * conditional on the row, so it cannot apply later.
+   */
   async #fence(row: Comparison, tracked: readonly Tracked[], cause: unknown): Promise<void> {
     const { store, runtime } = this.#context
     const { signal } = this.#stopped
@@ -173,7 +191,7 @@ export class OpenDeliveries {
     }
   }
 
-  /** Returns the receipt of the row. */
+  /** Updates a tracked delivery from the current value of its row, and returns the delivery's receipt. */
   #apply(key: Uint8Array, value: Uint8Array | undefined): string {
     const receipt = partsOf(key)[1]!
     const record = value && decodeDelivery(key, value)

@@ -15,8 +15,9 @@ import {
 const outcomeTtlMs = ({ leaseMs }: OpenDelivery): number => Math.min(Math.max(leaseMs, 5_000), 60_000)
 
 /**
- * Renews and ends the deliveries of a group by their receipts. It needs only the store, so any process can serve these
- * calls. Each throws `lease-lost` if the delivery has expired, has ended differently, or its slot has a new owner.
+ * Serves the heartbeats, acks and failures that remote consumers send for delivered events, which they identify by
+ * receipt. It needs only the store, so any process can serve these calls. Each throws `lease-lost` if the delivery has
+ * expired or has ended differently, or if the event now belongs to another group member.
  */
 export class Receipts {
   readonly #store: KeyValueStore
@@ -35,7 +36,10 @@ export class Receipts {
     })
   }
 
-  /** Commits the same operations as `tx.confirm`, so the event stays done even if its member never learns of it. */
+  /**
+   * Marks the delivered event as done. It commits the same writes as `tx.confirm`, so the event stays done even if the
+   * group member that delivered it never learns of the ack.
+   */
   ack(receipt: string, options: CallOptions): Promise<void> {
     return this.#change(receipt, 'acked', options, (key, open) => [
       putDelivery(key, { state: 'acked' }, outcomeTtlMs(open)),
@@ -73,7 +77,8 @@ export class Receipts {
       )
       if (result.committed) return
       if (result.found[0] !== version) continue
-      // The member may still own the slot under a new owner row. The deletion lets it redeliver the event at once.
+      // The delivery has been fenced off, but the member that made it may still be responsible for the event. Delete
+      // the delivery's row, so that the member redelivers the event at once instead of waiting for it to expire.
       await this.#store.commit({ comparisons: [row], operations: [{ kind: 'delete', key }] }, options)
       throw this.#lost(receipt, 'the server that delivered it has stopped, or has lost the key of the event')
     }

@@ -7,7 +7,10 @@ import type { ReceivedEvent } from './forwarded-polls.ts'
 import { Receipts } from './receipts.ts'
 import { type MemberOptions, type Poll, RemoteMember } from './remote-member.ts'
 
-/** Each member buffers events and holds watches. */
+/**
+ * The maximum number of group members that one process runs for remote consumers. It is limited because each buffers
+ * events and holds watches.
+ */
 const MEMBERS_MAX = 256
 
 /** Serves consumers that are not Dure processes, such as the clients of the HTTP API. */

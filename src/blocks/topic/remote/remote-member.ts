@@ -25,17 +25,32 @@ import {
 import { type DeliveryOutcome, OpenDeliveries } from './open-deliveries.ts'
 import { Receipts } from './receipts.ts'
 
-/** How long a member stays after its last poll. It bridges the gap between two polls. */
+/**
+ * How long this server stays in a consumer group after the last long poll, so that it does not leave and rejoin between
+ * two polls.
+ */
 export const LINGER_MS = 2_000
-/** Maximum number of events that one member offers or has delivered, each with a different key. */
+/**
+ * The maximum number of events that one member has waiting for a poll or delivered to consumers, each with a different
+ * key.
+ */
 const CONCURRENCY = 512
 /** A poll takes no further event once the data of its events has this many characters. */
 const BATCH_CHARACTERS_MAX = 2 << 20
-/** The events of a forwarded response must fit into one row. A larger event waits for a poll to its own server. */
+/**
+ * The maximum size of the events that are forwarded to another server's poll, because they must fit into one row. A
+ * larger event waits for a poll that arrives at this server.
+ */
 const FORWARDED_BYTES_MAX = limits.valueBytesMax / 2
-/** A poll waits this long for an event of its own server before it is forwarded, which spares a busy server the commits. */
+/**
+ * How long a poll waits for an event on its own server before it is forwarded to other servers. On a busy server an
+ * event usually arrives first, which saves the commits for forwarding.
+ */
 const FORWARD_DELAY_MS = 20
-/** Gives the member time to notice that it has lost a slot, before it offers the slot's event again. */
+/**
+ * The delay before retrying an event whose delivery was refused because this member no longer owns its slot (virtual
+ * partition). It gives the member time to notice the loss.
+ */
 const STALE_DELAY_MS = 250
 
 export type MemberOptions = Pick<SubscribeOptions<unknown>, 'attempts' | 'backoffMs' | 'outageMs' | 'from'>
@@ -43,11 +58,14 @@ export type MemberOptions = Pick<SubscribeOptions<unknown>, 'attempts' | 'backof
 export interface Poll extends CallOptions {
   readonly limit: number
   readonly waitMs: number
-  /** The attempt fails if the consumer neither ends nor renews it within this time. */
+  /** The attempt fails if the consumer sends no ack, failure or heartbeat within this time. */
   readonly leaseMs: number
 }
 
-/** One call of the member's handler. It waits for a poll, and then for the outcome of the delivery. */
+/**
+ * An event that is available to remote consumers. The member's handler for it stays pending, first until a poll takes
+ * the event, and then until the delivery has an outcome.
+ */
 interface Offer {
   readonly event: Event<unknown>
   readonly end: (outcome: DeliveryOutcome) => void
@@ -63,7 +81,7 @@ class RemoteError extends Error {
 
   constructor({ message, stack, action }: RemoteFailure) {
     super(message)
-    // The stack of this process says nothing about the failure.
+    // Use the consumer's stack trace, because the stack of this process says nothing about the failure.
     this.stack = stack ?? `Error: ${message}`
     this.#action = action
   }
@@ -74,7 +92,9 @@ class RemoteError extends Error {
   }
 }
 
-/** Returns an event to its lane without using an attempt. */
+/**
+ * Builds the outcome for an event that reached no consumer. It is retried after `snoozeMs`, without using an attempt.
+ */
 const notDelivered = (reason: string, snoozeMs: number) => ({
   state: 'failed' as const,
   failure: { message: `the event was not delivered: ${reason}`, action: { snoozeMs } },
@@ -101,11 +121,14 @@ export class RemoteMember {
   readonly #onStop: () => void
   /** The events that wait for a poll, oldest first. */
   readonly #offers = new Set<Offer>()
-  /** Each wakes a poll that waits for an offer. */
+  /** One controller for each long poll that waits for an event. Aborting it wakes the poll. */
   readonly #waiting = new Set<AbortController>()
   #pollCount = 0
   #isResponding = false
-  /** Zero while forwarded polls get events. */
+  /**
+   * How long the next poll waits for a local event before it is forwarded to other servers. It is 0 as long as
+   * forwarded polls keep receiving events.
+   */
   #forwardDelayMs = FORWARD_DELAY_MS
   #linger: Timer | undefined
   #stopped: { readonly reason: unknown } | undefined
@@ -131,7 +154,8 @@ export class RemoteMember {
     this.#closable = closable(context, rows.where, { stop: () => this.#leave(), release: () => {} })
     this.#subscription
       .then(({ ended }) => {
-        // The watches start only now, because a user without the role would make them log errors.
+        // Start the watches only after the subscription has succeeded. For a user without the required role, they would
+        // log errors.
         void this.#deliveries.follow()
         void this.#forwarded.follow()
         return ended
@@ -185,7 +209,10 @@ export class RemoteMember {
     }
   }
 
-  /** Gives the events that another member has forwarded the lease of the poll, and returns those that are still open. */
+  /**
+   * Accepts events that another server has forwarded to this poll, by extending their leases to the poll's `leaseMs`.
+   * Returns those whose deliveries have not expired.
+   */
   async #accept(
     events: readonly ReceivedEvent[],
     { leaseMs, timeoutMs, signal }: Poll,
@@ -196,7 +223,7 @@ export class RemoteMember {
         await this.#receipts.heartbeat(each.receipt, leaseMs, { timeoutMs })
         return [each]
       } catch (error) {
-        // The group member that owns the event will offer it again.
+        // The delivery has expired, so leave the event out. The group member that owns it will deliver it again.
         if (hasCode(error, 'lease-lost')) return []
         throw error
       }
@@ -212,7 +239,8 @@ export class RemoteMember {
     try {
       await this.#handBack(await this.#forwarded.withdraw(own))
     } catch {
-      // The row expires, and so does a forwarded delivery that is not accepted, without using an attempt.
+      // The error can be ignored: the poll's row expires, and so does any delivery that was forwarded to it. The events
+      // are then redelivered without using an attempt.
     }
   }
 
@@ -220,7 +248,7 @@ export class RemoteMember {
     await Promise.all(events.map(({ receipt }) => this.#receipts.fail(receipt, NOT_POLLED.failure, {})))
   }
 
-  /** While no poll waits on this server, passes its offers to the polls of other servers. */
+  /** While no poll waits on this server, forwards its available events to the polls that wait on other servers. */
   async #respondToOthers(): Promise<void> {
     if (this.#isResponding || this.#forwarded.next === undefined) return
     this.#isResponding = true
@@ -250,7 +278,10 @@ export class RemoteMember {
     await this.#nextIteration()
   }
 
-  /** Events that were read together are offered in consecutive microtasks, and should share a batch. */
+  /**
+   * Waits for the next event-loop iteration. Events that were read together become available in consecutive microtasks,
+   * so this lets them share one response.
+   */
   #nextIteration(): Promise<void> {
     const { runtime } = this.#context
     return new Promise((resolve) => (runtime.soon ? runtime.soon(resolve) : runtime.timer(0, resolve)))
@@ -280,7 +311,8 @@ export class RemoteMember {
       for (const offer of offers) this.#offer(offer)
       throw error
     })
-    // A poll that was refused only because of a stale offer still waits.
+    // Forget the other server's poll, because it has been answered or has ended. The exception is a commit that failed
+    // because this member no longer owns one of the events: that poll may still be waiting.
     if (foreign !== undefined && !('isStale' in opened && opened.isStale.includes(true)))
       this.#forwarded.forget(foreign)
     if ('isStale' in opened) {
@@ -295,7 +327,8 @@ export class RemoteMember {
     for (const [index, offer] of offers.entries()) {
       const receipt = opened.receipts[index]!
       if (signal?.aborted || offer.hasEnded) {
-        // No consumer learns this receipt, so its row has no effect until it expires.
+        // The poll was aborted or the attempt has ended, so no consumer gets this receipt. Its delivery row is unused,
+        // and simply expires.
         this.#deliveries.forget(receipt)
         this.#offer(offer)
       } else {
@@ -344,7 +377,8 @@ export class RemoteMember {
 
   async #handle(event: Event<unknown>): Promise<void> {
     const confirmation = confirmationOf(event, this.#context.store)
-    // For the group, an open delivery is a confirmation in flight: another process may commit it at any time.
+    // Register the delivery as a `tx.confirm` that is in flight, because another process may commit the consumer's ack
+    // at any time.
     const settled = confirmation.beforeCommit?.()
     const { promise, resolve } = withResolvers<DeliveryOutcome>()
     const offer: Offer = {
@@ -359,12 +393,14 @@ export class RemoteMember {
     }
     this.#offer(offer)
     const outcome = await unlessAborted(promise, event.signal).finally(() => offer.end(undefined))
-    // An ack compares the delivery row, so none can commit any more.
+    // The delivery has ended, so it is no longer in flight: an ack is conditional on the delivery's row, and cannot
+    // commit any more.
     settled?.()
     if (outcome?.state === 'acked') return confirmation.confirmed()
     if (outcome?.state === 'unaccepted') throw UNACCEPTED
     if (outcome !== undefined) throw new RemoteError(outcome.failure)
-    // After this code the group checks whether the event is done, which covers an ack whose row has since expired.
+    // The error code `lease-lost` makes the group check whether the event is marked as done. That covers an ack that
+    // committed, but whose delivery row has since expired.
     throw new DureError('lease-lost', 'the remote consumer sent no ack, fail or heartbeat within its lease')
   }
 
@@ -372,7 +408,8 @@ export class RemoteMember {
     if (this.#stopped !== undefined) return
     this.#linger = this.#context.runtime.timer(LINGER_MS, () => {
       if (this.#deliveries.size === 0) return this.#stop()
-      // An offer counts as a running handler, which would keep its slot from moving to another member.
+      // Withdraw the events that still wait for a poll. Each counts as a running handler, which would keep a rebalance
+      // from moving its slot (virtual partition) to another member.
       this.#withdrawOffers()
       this.#startLinger()
     })
@@ -399,9 +436,10 @@ export class RemoteMember {
     this.#linger?.cancel()
     this.#wakePolls()
     try {
-      // The polls have received the error of a subscription that failed.
+      // If subscribing failed, the polls have already received that error, so it is ignored here.
       const subscription = await this.#subscription.catch(() => undefined)
-      // Closing stops the attempts first. Otherwise a withdrawn event would be offered again.
+      // Start closing the subscription before withdrawing the events that wait for a poll. Otherwise they would be
+      // retried, and wait again.
       const closed = subscription?.close()
       this.#withdrawOffers()
       await closed

@@ -38,8 +38,8 @@ export interface KeyedEvent {
 }
 
 /**
- * Marks an idempotency key as used, and stores the id of its event. Publishing inside and outside transactions writes
- * the same row.
+ * Returns the write that marks an idempotency key as used, with the id of its event. Publishing writes the same row
+ * inside and outside transactions, so duplicates are detected across both.
  */
 export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
@@ -118,8 +118,9 @@ export class StoredEventLog implements EventLog {
       const events = fresh.map(({ event }) => event)
       const result = await this.#store.commit({
         comparisons: markers.map(({ key }) => ({ key, version: absent })),
-        // The append must come last. A node reports a duplicate `appendOnce` (append, then marker) of a user who cannot
-        // read the topic as committed, and here that would lose the other events.
+        // The append must come after the idempotency markers. A node takes a commit in the opposite order for an
+        // `appendOnce`, and if it is a duplicate from a user who cannot read the topic, reports it as committed. For
+        // this batch, that would lose the other events.
         operations: [...markers, this.operation(topic, events)],
       })
       if (result.committed) {
@@ -138,8 +139,8 @@ export class StoredEventLog implements EventLog {
   }
 
   /**
-   * Finds the offset of the event whose marker was written at the version `commit`. It scans backward, because
-   * duplicates are usually recent.
+   * Finds the offset of the original event for a duplicate idempotency key. `commit` is the version at which both the
+   * event and the key's marker row were written. It scans the log backward, because duplicates are usually recent.
    */
   async #findAppended(
     topic: string,
@@ -148,7 +149,8 @@ export class StoredEventLog implements EventLog {
     options?: CallOptions,
   ): Promise<EventPlace> {
     const marker = await this.#store.get(markerKey, options)
-    // If the marker has just expired, the last event of its commit is the closest position that is known.
+    // The idempotency key's marker row holds the id of the event. If it has just expired, the id is unknown, and the
+    // last event of the same commit is used as the closest known position.
     const id = marker.exists && marker.version === commit ? text(marker.value) : undefined
     const newestFirst = { ...options, reverse: true }
     for await (const { key, value, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
@@ -158,7 +160,7 @@ export class StoredEventLog implements EventLog {
       const index = events.findLastIndex((event) => id === undefined || event.id === id)
       if (index !== -1) return { partition: 0, offset: numberOfKey(key) - events.length + index }
     }
-    // The event has been trimmed since.
+    // The original event has been trimmed, so return the offset just before the oldest retained event.
     return { partition: 0, offset: (await this.extent(topic, options)).start[0]! - 1 }
   }
 
@@ -200,7 +202,8 @@ export class StoredEventLog implements EventLog {
           if (events.length > 0) yield events
         }
       } catch (error) {
-        // The reader fell behind the watch history. The next range read returns the events that it missed.
+        // The watch failed because this reader fell behind the store's change history. Loop again: the next range read
+        // returns the events that it missed.
         if (!hasCode(error, 'compacted')) throw error
       }
     }
@@ -241,12 +244,12 @@ export class StoredEventLog implements EventLog {
   async clear(topic: string, options?: CallOptions): Promise<void> {
     const { start, end } = await this.extent(topic, options)
     if (start[0] === end[0]) return
-    // The last row is replaced last, so that the events never have a gap.
+    // Delete the earlier rows before emptying the last one, so that the remaining events never have a gap.
     await this.#deleteRowsUpTo(topic, end[0]! - 1, options)
     await this.#store.put(numberedKey(sequenceOf(topic), end[0]!), encodeBatch([]), options)
   }
 
-  /** Whether the topic has no rows, or only the one that `clear` leaves. */
+  /** Whether the topic has no rows, or only the empty batch that `clear` leaves to record the end offset. */
   async isCleared(topic: string, options?: CallOptions): Promise<boolean> {
     const newestFirst = { ...this.#readOptions, ...options, reverse: true, limit: 1 }
     for await (const { value } of this.#store.range(rangeFrom(topic, 0), newestFirst))
@@ -272,7 +275,10 @@ interface OffsetRange {
 
 const sequenceOf = (topic: string): Uint8Array => utf8(`+topic\0${topic}\0`)
 
-/** The range from the row that holds the event at `offset` on. A row's sequence number is its last offset plus 1. */
+/**
+ * Returns the key range from the row that holds the event at `offset` to the end of the topic. A row's sequence number
+ * is the offset of its last event plus 1.
+ */
 const rangeFrom = (topic: string, offset: number): KeyRange => ({
   ...prefixRange(sequenceOf(topic)),
   from: numberedKey(sequenceOf(topic), offset + 1),
