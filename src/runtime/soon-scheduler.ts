@@ -1,6 +1,6 @@
 /**
- * Of this many `soon` calls with `isQuiet`, one uses `setImmediate` and the rest use `nextTick`. `nextTick` is cheaper,
- * but an unbroken chain of ticks would never let sockets and timers run.
+ * While a process is nearly idle (`isQuiet`), `soon` uses `nextTick`, which is cheaper than `setImmediate`. Every nth
+ * call still uses `setImmediate`, because an unbroken chain of ticks would never let sockets and timers run.
  */
 const TICKS_PER_IMMEDIATE = 16
 

@@ -68,8 +68,8 @@ export class FastQuorum {
   completedBy(progress: Progress): void {
     if (progress.isPreferred) return
     mark('raft/fast-quorum-changed')
-    // This follower replaces one of the preferred followers. If there are several, it replaces the one whose log is
-    // furthest behind.
+    // Move this follower to the front, and sort the others by progress. The follower that is furthest behind then
+    // drops out of the quorum that is served at once.
     const others = this.#order.filter((peer) => peer !== progress)
     others.sort((a, b) => b.match - a.match || b.readContext - a.readContext)
     this.#order = [progress, ...others]

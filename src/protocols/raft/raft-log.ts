@@ -196,7 +196,7 @@ export class RaftLog {
 
   /**
    * The largest index up to `index` whose term is at most `term`. It is the last position at which this log can match
-   * one that has `term` at `index`. Terms never decrease along a log, so this is a binary search. If `index` is in the
+   * another log that has `term` at `index`. Terms never decrease along a log, so this is a binary search. If `index` is in the
    * compacted part of the log, its term is unknown, and `index` is returned.
    */
   lastIndexWithTermAtMost(index: number, term: Term): number {

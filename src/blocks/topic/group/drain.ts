@@ -27,7 +27,7 @@ export class Drain {
     this.#runtime = runtime
   }
 
-  /** Whether no handler may start. */
+  /** True while new handlers are blocked from starting. */
   get isPaused(): boolean {
     return this.#isPaused
   }

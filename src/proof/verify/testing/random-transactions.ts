@@ -34,7 +34,7 @@ interface Client {
   answered: HistoryValue[]
   transaction: StoreTransaction | undefined
   isCommitting: boolean
-  /** The transaction's remaining steps: the key of each, and whether it is a write. */
+  /** The transaction's remaining steps: the key of each, and the value to write, or undefined for a read. */
   plan: { readonly key: number; readonly value: number | undefined }[]
 }
 

@@ -110,7 +110,7 @@ export class ClusterClock {
       for (const go of waiting) go()
     })
     const done = (): void => {
-      // It takes three clocks to outvote a wrong one. The last median votes in place of unreachable nodes.
+      // It takes three clocks to outvote a wrong one. For an unreachable node, use the previous median as its sample.
       const last = this.#aheadOfMonotonicMs
       while (last !== undefined && others.length >= 2 && found.length < 3) found.push(last)
       this.#aheadOfMonotonicMs = median()

@@ -38,8 +38,8 @@ export interface IsolationArrays {
  * Ordering constraints between transactions, in addition to the reads-from relation.
  *
  * - `sessions`: the transactions of a session come one after the other, as its client called them.
- * - `time`: sessions are not those of clients; in each, every transaction had taken effect before the next was called.
- * - `reads`: sessions are not those of clients; in each, every transaction read from the one before it.
+ * - `time`: each session is a chain in which every transaction took effect before the next one was called.
+ * - `reads`: each session is a chain in which every transaction read from the one before it.
  */
 export interface KnownOrder {
   readonly within: 'sessions' | 'time' | 'reads'
