@@ -5,7 +5,7 @@ import type { ErrorResponse, Request, Response } from '../../wire/envelope/envel
 import { errorResponse } from '../error-response.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
 import type { Connections, Requester } from './connections.ts'
-import { leaderAddressIn } from './leader-address.ts'
+import { addressesIn } from './status-addresses.ts'
 
 const FIND_LEADER_INTERVAL_MS = 2_000
 
@@ -71,7 +71,17 @@ export class GroupTransport implements Transport, Requester {
     }
     const at = connections.to(addresses[this.#watchesAt ?? this.#current]!)
     const failed = (endpoint: Endpoint): void => this.#watchElsewhere(endpoint)
-    return connections.watches.open({ group: this.group, endpoint: at, request, received, ended, failed })
+    const watch = connections.watches.open({
+      group: this.group,
+      endpoint: at,
+      request,
+      received,
+      ended,
+      failed,
+    })
+    // A client that only watches sends no other request, and must still learn the other nodes' addresses.
+    if (addresses.length === 1) this.#findLeaderWhenDue()
+    return watch
   }
 
   toGroup(group: GroupId): Transport {
@@ -112,18 +122,19 @@ export class GroupTransport implements Transport, Requester {
 
   /**
    * Periodically, while there is traffic, asks which node is the leader and switches to it. A follower would forward
-   * each request, which costs an extra hop.
+   * each request, which costs an extra hop. The response also lists the other members, to which the client can fail over.
    */
   #findLeaderWhenDue(): void {
-    const { runtime, connections, isPinned } = this.#dependencies
+    const { runtime, connections, addresses, isPinned } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
     if (isPinned || nowMs < this.#findLeaderAtMs) return
     this.#findLeaderAtMs = nowMs + FIND_LEADER_INTERVAL_MS
     connections.closeUnused()
     this.request({ kind: 'status' }, FIND_LEADER_INTERVAL_MS, (response) => {
       if (response.status !== 'json') return
-      const address = leaderAddressIn(response.json)
-      if (address !== undefined) this.#switchToAddress(address)
+      const { members, leader } = addressesIn(response.json)
+      for (const address of members) if (!addresses.includes(address)) addresses.push(address)
+      if (leader !== undefined) this.#switchToAddress(leader)
     })
   }
 

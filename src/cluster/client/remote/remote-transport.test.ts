@@ -10,7 +10,6 @@ import { RemoteTransport } from './remote-transport.ts'
 
 /** Two fake nodes whose responses the test controls. */
 class Nodes {
-  readonly addresses = ['first:1', 'second:1']
   readonly transport: RemoteTransport
   nowMs = 0
   #asked: { readonly address: string; readonly to: Endpoint; readonly envelope: RequestEnvelope }[] = []
@@ -18,7 +17,7 @@ class Nodes {
   readonly #addressOf = new Map<Endpoint, string>()
   #deliver: (from: Endpoint, message: Uint8Array) => void = () => {}
 
-  constructor() {
+  constructor(addresses = ['first:1', 'second:1']) {
     const network: Runtime['network'] = {
       onMessage: (handler) => (this.#deliver = handler),
       onDisconnect: () => {},
@@ -35,10 +34,7 @@ class Nodes {
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 }
     const timer = () => ({ cancel() {} })
     const soon = (run: () => void) => void this.#soon.push(run)
-    this.transport = new RemoteTransport(
-      { network, clock, timer, soon } as unknown as Runtime,
-      this.addresses,
-    )
+    this.transport = new RemoteTransport({ network, clock, timer, soon } as unknown as Runtime, addresses)
   }
 
   /** The addresses that the client has a connection to. */
@@ -156,4 +152,14 @@ test('a node that sent a malformed message is dialed again', () => {
     nodes.garble()
   }
   expect(ended.map(({ status }) => status)).toEqual(['error', 'error', 'error'])
+})
+
+test('a client that was given only the address of the leader fails over to another member', () => {
+  const nodes = new Nodes(['first:1'])
+  nodes.transport.request({ kind: 'cursor' }, 1_000, () => {})
+  const members = ['first:1', 'second:1'].map((peer_address, i) => ({ node_id: i + 1, peer_address }))
+  nodes.answer('status', { status: 'json', json: JSON.stringify({ leader_id: 1, members }) })
+  nodes.garble()
+  nodes.transport.request({ kind: 'cursor' }, 1_000, () => {})
+  expect(nodes.asked()).toEqual(['cursor of second:1'])
 })

@@ -9,8 +9,8 @@ import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
 import type { OpenWatch } from '../transport.ts'
-import { leaderAddressIn } from './leader-address.ts'
 import { RemoteTransport } from './remote-transport.ts'
+import { addressesIn } from './status-addresses.ts'
 
 /** Fake connections that record the messages sent on them. */
 class Wire {
@@ -177,5 +177,5 @@ test.each([
     'b:1',
   ],
 ])('the status %j says that the leader is at %s', (status, address) => {
-  expect(leaderAddressIn(status)).toBe(address)
+  expect(addressesIn(status).leader).toBe(address)
 })
