@@ -1,7 +1,15 @@
 interface LocalQueue {
   readonly permits: number
   free: number
-  readonly waiting: Set<() => void>
+  readonly waiting: Set<(wasBusy: boolean) => void>
+}
+
+/** A call's turn to go to the store. */
+export interface Admission {
+  /** Whether the call waited for an earlier call that held the lock or found it held. */
+  readonly wasBusy: boolean
+  /** Admits the next call. `wasBusy` is false if this call got no response from the store. */
+  leave(wasBusy: boolean): void
 }
 
 /**
@@ -11,37 +19,38 @@ interface LocalQueue {
 export class LocalWaitQueues {
   readonly #queues = new Map<string, LocalQueue>()
 
-  /** Resolves when the caller may go to the store, with a function that admits the next one. Rejects on abort. */
-  async enter(name: string, permits: number, signal: AbortSignal | undefined): Promise<() => void> {
+  /** Resolves when the caller may go to the store. Rejects on abort. */
+  async enter(name: string, permits: number, signal: AbortSignal | undefined): Promise<Admission> {
     signal?.throwIfAborted()
     const id = `${permits} ${name}`
     let queue = this.#queues.get(id)
     if (queue === undefined) this.#queues.set(id, (queue = { permits, free: permits, waiting: new Set() }))
+    let wasBusy = false
     if (queue.free > 0) queue.free--
-    else await waitIn(queue, signal)
-    return () => this.#leave(id, queue)
+    else wasBusy = await waitIn(queue, signal)
+    return { wasBusy, leave: (isBusy) => this.#leave(id, queue, isBusy) }
   }
 
-  #leave(id: string, queue: LocalQueue): void {
+  #leave(id: string, queue: LocalQueue, wasBusy: boolean): void {
     const [next] = queue.waiting
     if (next !== undefined) {
       queue.waiting.delete(next)
-      return next()
+      return next(wasBusy)
     }
     queue.free++
     if (queue.free === queue.permits) this.#queues.delete(id)
   }
 }
 
-function waitIn(queue: LocalQueue, signal: AbortSignal | undefined): Promise<void> {
+function waitIn(queue: LocalQueue, signal: AbortSignal | undefined): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
       queue.waiting.delete(next)
       reject(signal?.reason)
     }
-    const next = (): void => {
+    const next = (wasBusy: boolean): void => {
       signal?.removeEventListener('abort', onAbort)
-      resolve()
+      resolve(wasBusy)
     }
     queue.waiting.add(next)
     signal?.addEventListener('abort', onAbort, { once: true })

@@ -5,6 +5,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Claim } from '../core/claim/claim.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 const realClock = {
   nowMs: () => performance.now(),
@@ -278,6 +279,24 @@ describe('errors', () => {
       message: 'did not get the lock "a" within 20 ms: the store did not respond',
     })
   })
+
+  test.for([
+    ['a held lock', true, 'not-acquired'],
+    ['a failing store', false, 'timeout'],
+  ] as const)('calls that queue in one process all report %s alike', ([, responds, code]) =>
+    inVirtualTime(async ({ start, sleep }) => {
+      const { dure, store } = start()
+      const commit = store.commit.bind(store)
+      // A commit takes longer than the later calls have left when their turn comes.
+      store.commit = (...args) => sleep(50).then(() => commit(...args))
+      if (!responds)
+        store.lease = () => Promise.reject(new DureError('unavailable', 'down', { retryable: true }))
+      const wait = (delayMs: number) =>
+        codeOf(sleep(delayMs).then(() => dure.lock('a', () => 1, { waitMs: 1_000 })))
+      const codes = await start().dure.lock('a', () => Promise.all([0, 10, 20].map(wait)))
+      expect(codes).toEqual([code, code, code])
+    }),
+  )
 
   test('a timeout reports the last error of the store', async () => {
     const failing = new ReferenceStore(new ReferenceModel(realClock))

@@ -13,7 +13,7 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { LocalWaitQueues } from './local-wait-queues.ts'
+import { type Admission, LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import type { Held, LockRequest } from './lock-request.ts'
 import { LossSignal } from './loss-signal.ts'
@@ -49,6 +49,11 @@ const notInLocks = {
  * commit.
  */
 const SKIP_FAST_PATH_MS = 10_000
+/**
+ * A call that leaves the in-memory queue just before its deadline has no time to ask the store. If the lock was busy
+ * this recently, the call fails with `not-acquired` instead of blaming the store.
+ */
+const BUSY_EVIDENCE_MS = 1_000
 const CONTENDED_MAX = 1_000
 
 /**
@@ -81,8 +86,8 @@ export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => 
 
 interface Acquired {
   readonly held: readonly Held[]
-  /** One function per lock, which lets the next call of this process that waits in memory for that lock proceed. */
-  readonly leave: readonly (() => void)[]
+  /** One entry per lock. Leaving it admits the next call of this process that waits in memory for that lock. */
+  readonly admissions: readonly Admission[]
 }
 
 /** Runs functions while locks are held; see `Dure.lock`. */
@@ -149,7 +154,7 @@ export class Locks {
       await this.#release(acquired)
       throw asDefiniteFailure([name], error)
     }
-    for (const leave of acquired.leave) leave()
+    for (const admission of acquired.admissions) admission.leave(true)
     this.counts.locks++
     this.counts.lockWaitMs += clock.monotonicMs() - requestedMs
     return row.version
@@ -212,10 +217,10 @@ export class Locks {
   }
 
   /** Releases the locks, and returns whether all of them were still held. */
-  async #release({ held, leave }: Acquired): Promise<boolean> {
+  async #release({ held, admissions }: Acquired, wasBusy = true): Promise<boolean> {
     const releases = held.map((each) => this.#queues.release(each))
     const released = releases.length === 1 ? [await releases[0]] : await Promise.all(releases)
-    for (const each of leave) each()
+    for (const admission of admissions) admission.leave(wasBusy)
     return released.every((wasHeld) => wasHeld)
   }
 
@@ -241,12 +246,16 @@ export class Locks {
      * `not-acquired` or as an unresponsive store.
      */
     let isBlocked = true
+    /** Until this time, what the previous call of this process saw of the lock also holds for this one. */
+    let busyUntilMs = Number.NEGATIVE_INFINITY
     let lastError: unknown
+    const { clock } = this.#context.runtime
+    const isBusy = (): boolean => isBlocked || (lastError === undefined && clock.monotonicMs() < busyUntilMs)
     const onRetry = (error: unknown): void => void (lastError = error)
     const timer = waitMs
       ? this.#context.runtime.timer(waitMs, () =>
           ended?.abort(
-            isBlocked
+            isBusy()
               ? notAcquiredError(names, waitMs)
               : noResponseError(names, waitMs, {
                   obstacle: writeObstacleOf(this.#context.store),
@@ -257,19 +266,20 @@ export class Locks {
       : undefined
     const request = ended === undefined ? base : { ...base, signal: ended.signal, onRetry }
     const held: Held[] = []
-    const leave: (() => void)[] = []
+    const admissions: Admission[] = []
     try {
       // Wait first in this process's in-memory queue for each lock. A nested call skips that queue, so that deadlock
       // detection can see its wait in the store, and so does a call with `waitMs: 0`, which never waits.
       for (const name of base.isNested || waitMs === 0 ? [] : names) {
-        leave.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
+        admissions.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
       }
       isBlocked = false
+      if (admissions.some(({ wasBusy }) => wasBusy)) busyUntilMs = clock.monotonicMs() + BUSY_EVIDENCE_MS
       const isContended = waitMs !== 0 && names.some((name) => this.#contended.has(name))
       const immediate = isContended
         ? undefined
         : await (waitMs === 0 ? this.#queues.tryAcquire(names, request) : this.#acquireIfFree(names, request))
-      if (immediate !== undefined) return { held: [immediate], leave }
+      if (immediate !== undefined) return { held: [immediate], admissions }
       if (waitMs === 0) throw notAcquiredError(names, waitMs)
       // All callers acquire names one by one in sorted order, so they cannot deadlock.
       for (const [index, name] of names.entries()) {
@@ -279,9 +289,9 @@ export class Locks {
         held.push(await this.#queues.wait(name, { ...request, isNested, onBlocked }))
         this.#recordContention(name, wasBlocked)
       }
-      return { held, leave }
+      return { held, admissions }
     } catch (error) {
-      void this.#release({ held, leave })
+      void this.#release({ held, admissions }, isBusy())
       throw ended?.signal.aborted ? ended.signal.reason : asDefiniteFailure(names, error)
     } finally {
       timer?.cancel()
