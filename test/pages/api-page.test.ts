@@ -101,7 +101,7 @@ const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
   SimulatedService: ['replace'],
   Simulation: [
     ...['schedule', 'reschedule', 'cancel', 'record', 'recordMessage', 'aborted'],
-    ...['diskFaultStruck', 'mayDamage'],
+    ...['diskFaultStruck', 'mayDamage', 'scheduleTick'],
   ],
 }
 
