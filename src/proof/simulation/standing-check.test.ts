@@ -9,7 +9,7 @@ import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
 import { TallyKeeper } from './tally.ts'
 
 /** Together these seeds reach every marked path. `npm run test:long` runs more. */
-const FIXED = [106, 250]
+const FIXED = [1018, 1026]
 const FRESH = 1
 const MORE_MAX = 24
 const VIRTUAL_MS_MIN = 60_000
