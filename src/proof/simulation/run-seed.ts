@@ -55,7 +55,7 @@ export interface SeedReport {
   readonly marks: Partial<Record<MarkName, number>>
 }
 
-/** The counts of cluster faults other than the nemesis's process, link and clock faults. */
+/** How often each kind of cluster fault was injected. Process, network and clock faults are counted separately. */
 export type ClusterFaultCounts = {
   readonly diskFaults: number
   readonly ambushes: number

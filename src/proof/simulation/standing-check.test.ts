@@ -8,7 +8,7 @@ import { standingMinimum } from './scenario.ts'
 import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
 import { TallyKeeper } from './tally.ts'
 
-/** Together these seeds reach every marked path. `npm run test:long` runs more. */
+/** Together these seeds reach every code path that has a coverage mark. `npm run test:long` runs more seeds. */
 const FIXED = [1018, 1026]
 const FRESH = 1
 const MORE_MAX = 24
@@ -23,8 +23,8 @@ describe('the standing check', { timeout: 1_800_000 }, () => {
     console.log(describeSeeds(seeds))
     const keeper = new TallyKeeper()
     for (const seed of seeds) keeper.add(standingRun(seed))
-    // One seed need not reach every path. A path that the seeds missed by chance gets a few more seeds; an
-    // unreachable one stays at zero.
+    // If the seeds missed a marked code path, run a few more seeds to tell bad luck from an unreachable path. Skip this
+    // if only a few seeds were selected, because those are not expected to reach every path.
     const isWhole = seeds.length >= FIXED.length + FRESH
     for (let more = 0; isWhole && more < MORE_MAX && keeper.tally.unreached.length > 0; more++) {
       const [seed] = testSeeds(undefined, [])

@@ -6,7 +6,7 @@ import { scenarioDefaults } from './scenario-options.ts'
 import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
 
 const options = { ...scenarioDefaults, faultPhaseMs: 8_000 }
-/** `.ci/run` runs all of them. */
+/** The number of workloads that one test run covers by default. `.ci/run` covers all workloads. */
 const EACH_TIME = 7
 const first = new NodeRandom().integer(0, workloads.length - 1)
 const all = [...workloads.slice(first), ...workloads.slice(0, first)]

@@ -92,8 +92,8 @@ export const workloads: readonly Workload[] = [
 
 /** Throws `invalid`, with the list of workloads, if the name is unknown. */
 export function workloadNamed(name: string): Workload {
-  // `sql-session` can be named but is not in `workloads`, because `session` checks all that it does on a store. The
-  // remote workloads are also left out: they check the server side of the HTTP API, and have their own test.
+  // Some workloads can be selected by name but are not in `workloads`. `sql-session` is omitted because `session`
+  // includes all of its checks. The remote workloads check the server side of the HTTP API, and have their own test.
   const found = [...workloads, sqlSession, remoteLocks, remoteTopics, ...splitWorkloads].find(
     (workload) => workload.name === name,
   )

@@ -3,7 +3,10 @@ import { DureError } from '../../foundation/errors.ts'
 
 const RETRY_MS = 100
 
-/** The workers of one process. Starting a worker stores its `perKey` limits, which is retried while the store is down. */
+/**
+ * The workers of one process. Starting a worker writes its `perKey` limits to the store, so the start is retried while
+ * the store is down.
+ */
 export class WorkerGroup {
   readonly #runtime: BlockRuntime
   readonly #starts: readonly (() => Promise<AsyncDisposable>)[]

@@ -5,8 +5,8 @@ import { type Defect, defects } from './testing/defective-store.ts'
 import { stagedRun } from './testing/staged-run.ts'
 
 /**
- * In virtual time, at 250 calls per second. Most defects are detected in the first and shortest run, which is a tenth
- * of the work.
+ * The runs that are tried in order until one detects the injected defect. Durations are in virtual time, at 250 calls
+ * per second. The first run is short to save work, because it is enough for most defects.
  */
 const CONVICTED_BY = [
   { seed: 1, withinMs: 2_000 },
@@ -18,13 +18,13 @@ const CONVICTED_BY = [
   { seed: 6, withinMs: 15_000 },
 ]
 /**
- * The factor by which a run is extended if one lost response blocks all waiters of a lock, or if a defect needs a
- * paused process.
+ * The factor by which runs are lengthened for workloads that are slow to expose defects: those in which one lost
+ * response blocks all waiters of a lock, or in which a defect shows only when a process is paused.
  */
 const PATIENCE = 10
 
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
-/** `.ci/run` tests every defect of every workload. */
+/** Whether to test every defect of each workload, as `.ci/run` does. By default only the first defect is tested. */
 const isThorough = process.env.DURE_SEED !== undefined
 
 /** The defects that each workload must detect. */
@@ -137,7 +137,7 @@ describe.for(workloads.map((workload) => ({ name: workload.name, workload })))(
         const verdicts: string[] = []
         for (const { seed, withinMs } of CONVICTED_BY) {
           const durationMs = patient.has(name) ? PATIENCE * withinMs : withinMs
-          // On such a store, the load may never finish.
+          // Ignore a run that throws, because a defective store can keep the workload from ever finishing.
           const run = await stagedRun(workload, { seed, durationMs, defect, ...pace }).catch(() => undefined)
           verdicts.push(run?.result.verdict ?? 'endless')
           if (verdicts.includes('invalid')) break

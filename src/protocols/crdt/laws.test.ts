@@ -60,7 +60,7 @@ interface Event {
   readonly item: number
   readonly actor: Actor
   readonly time: number
-  /** The events that its replica had seen. */
+  /** The events that the acting replica had already seen when this event happened. */
   readonly known: ReadonlySet<Event>
 }
 

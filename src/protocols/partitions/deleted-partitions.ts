@@ -2,9 +2,9 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { PartitionMap } from './partition-map.ts'
 
 /**
- * The key of the row that stores the highest partition ID assigned at the time when a partitioned keyspace was last
- * deleted. IDs up to it are never assigned again, so such an ID that is in no partition map belongs to a deleted
- * keyspace.
+ * The key of the row that reserves the IDs of deleted partitions. Deleting a partitioned keyspace sets the row to the
+ * highest partition ID assigned so far, and IDs up to that value are never reused. A reserved ID that is in no
+ * partition map therefore belongs to a deleted keyspace.
  */
 export const reservedIdsKey: Uint8Array = utf8('+partitions\0+reserved')
 

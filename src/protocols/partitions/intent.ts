@@ -61,7 +61,7 @@ export const intentKey = (key: Uint8Array, kind: Intent['kind'] = 'put'): Uint8A
 export const keyOfIntent = (row: Uint8Array): Uint8Array | undefined =>
   after(INTENT, row) ?? after(READING, row)
 
-/** Whether a row is a read intent. The key decides that, regardless of the row's value. */
+/** Whether `row` is the key of a read intent (a transaction's read lock). The row's value is irrelevant. */
 export const isReadIntentRow = (row: Uint8Array): boolean => after(READING, row) !== undefined
 
 function after(beginning: Uint8Array, row: Uint8Array): Uint8Array | undefined {

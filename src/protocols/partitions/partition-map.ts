@@ -79,8 +79,8 @@ export const hasMembers = ({ members }: Partition, nodes: readonly number[]): bo
   new Set(nodes).size === members.length && members.every((node) => nodes.includes(node))
 
 /**
- * Returns the map as if partition `parent` had not been split: its descendants are replaced by it, on its initial
- * nodes.
+ * Returns the map as if partition `parent` had not been split. `parent` replaces all its descendants, and is assigned
+ * to the nodes on which it was created.
  */
 export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap {
   const partitions = map.partitions.flatMap((partition, i): Partition[] => {

@@ -4,8 +4,8 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * Slack in the limit on uncommitted bytes, for entries that the limit does not apply to: those that a leader appends
- * itself, such as a no-op or a membership change.
+ * Extra bytes allowed above `uncommittedBytesMax`. Entries that the leader creates itself, such as a no-op or a
+ * membership change, are exempt from that limit.
  */
 const OWN_ENTRIES_BYTES = 256
 

@@ -65,8 +65,8 @@ export class CommittedChanges implements Invariant {
       }
     | undefined
   /**
-   * For each node, the index of an entry that it has just applied without reporting its changes yet. Another node
-   * applied it earlier, so it is known to have changes.
+   * For each node, the index of a log entry that the node has applied but whose changes it has yet to report. The entry
+   * is known to have changes, because another node already reported them.
    */
   readonly #owed = new Map<NodeId, LogIndex>()
 

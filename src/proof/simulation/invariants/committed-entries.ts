@@ -76,8 +76,8 @@ export class CommittedEntries implements Invariant {
     const { term } = this.#committed.get(groupKey(group, newest))!
     if (term > raft.term) return
     const held = raft.termAt(newest)
-    // The leader has compacted the entry, so it has applied it, and `applied` has already checked it against the other
-    // nodes.
+    // The entry is missing only because the leader has compacted its log. The leader applied the entry before that, so
+    // the `applied` hook has already compared it with the other nodes' entries.
     if (held === undefined && raft.lastIndex >= newest) return
     if (held !== term) {
       const message = `node ${node} leads term ${raft.term} without the committed entry at index ${newest} of term ${term}`

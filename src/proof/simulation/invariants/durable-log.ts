@@ -15,8 +15,8 @@ interface Durable {
 }
 
 /**
- * Everything that was synced survives a restart, and an entry counts as durable only if it was synced in its
- * current form. Acknowledgements depend on this.
+ * Checks that everything synced to disk survives a restart, and that Raft counts an entry as durable only if that very
+ * entry (same index and term) was synced. Otherwise acknowledged writes could be lost.
  */
 export class DurableLog implements Invariant {
   readonly name = 'synced state survives a restart'

@@ -25,8 +25,8 @@ interface Seal {
 }
 
 /**
- * The key spaces (first byte of a row's key) that a partition split must preserve. Each maps to the offset at which the
- * user's key begins in a row's key, or to 0 if all partitions that result from the split need the row.
+ * The kinds of row that a partition split must preserve, identified by the first byte of the row's key. The value is
+ * the offset of the user's key within the row's key. 0 means that every new partition needs the row.
  */
 const keyOffsets: ReadonlyMap<number, number> = new Map([
   [space.user, 1],

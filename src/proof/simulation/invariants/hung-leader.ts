@@ -6,7 +6,9 @@ import { PerReplica } from './per-replica.ts'
 interface Seen {
   lastMs: number
   durableIndex: number
-  /** The unpaused time since the disk last made progress while it had pending writes. */
+  /**
+   * How long the disk has had pending writes without making progress, excluding time in which the process was paused.
+   */
   waitedMs: number
 }
 

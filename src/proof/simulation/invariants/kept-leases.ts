@@ -19,17 +19,17 @@ export interface HeldLease {
 }
 
 /**
- * How long after a lease expires its holder must have been notified. It allows for a holder's timer that is due at the
- * same simulated moment.
+ * The maximum delay between a lease's expiry and the notification of its holder. The delay is not 0, because the
+ * holder's timer can be due at the same simulated instant as the expiry.
  */
 const TOLD_WITHIN_MS = 1
 /** The lowest rate at which one simulated clock can run relative to another, given the maximum drift. */
 const RATE_MIN = 0.99
 
 /**
- * Checks the guarantees of leases. No lease expires in the cluster before it does by the holder's own clock,
- * and the holder is notified by then. Nothing with a TTL expires early in real time. One call grants one
- * lease, and tokens increase in grant order.
+ * Checks the guarantees of leases. The cluster never expires a lease that is still valid by the holder's own clock, and
+ * the holder is notified no later than the expiry. Nothing with a TTL expires early in real time. One call grants one
+ * lease, and fencing tokens increase in grant order.
  */
 export class KeptLeases implements StepEvents {
   readonly counts = { granted: 0, expired: 0, ended: 0, keysExpired: 0 }

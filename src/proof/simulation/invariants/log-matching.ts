@@ -4,7 +4,10 @@ import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
-/** An entry at some index. `next` links the rare entry of another term at the same index. */
+/**
+ * The term and checksum of a persisted log entry. If entries of several terms were persisted at the same index, which
+ * is rare, `next` links them into a list.
+ */
 interface Known {
   readonly term: number
   readonly sum: number

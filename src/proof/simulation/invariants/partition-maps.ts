@@ -7,8 +7,8 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /**
- * In every map, the partitions cover each key exactly once, and each has its replicas on distinct nodes. An
- * id keeps its range permanently, and is never reused.
+ * Checks every partition map: each key belongs to exactly one partition, and each partition's replicas are on distinct
+ * nodes. A partition id always refers to the same key range, and is never reused.
  */
 export class PartitionMaps implements Invariant {
   readonly name = 'one partition for each key'

@@ -5,8 +5,8 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * How much later than its interval a flush of applied entries to the table may finish. It allows for two table stalls
- * and a process pause.
+ * The time allowed, on top of the flush interval, for applied entries to be flushed to the node's table storage. It
+ * covers two simulated storage stalls and one process pause.
  */
 const LATE_MS_MAX = 14_000
 const SAMPLE_MS = 500

@@ -93,7 +93,7 @@ test('ConcurrentStarts: what is proposed at the same moment is committed, each o
     cluster.until('all are everywhere', () => proposals.every((proposal) => cluster.holders(proposal) === 3))
     expect(proposals.map(({ outcome }) => outcome)).toEqual(proposals.map(() => 'committed'))
     expect(cluster.term).toBe(term)
-    // Each value has its own index, and there are no other entries.
+    // The log has grown by exactly one entry per proposal.
     expect(cluster.raft(leader).commitIndex).toBe(commitIndex + proposals.length)
   })
 })

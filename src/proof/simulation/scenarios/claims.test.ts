@@ -20,7 +20,7 @@ const request: ClaimRequest = {
 const enqueue = (id: string) =>
   ({ operations: [{ kind: 'put', key: utf8(`+wait/${id}`), value: utf8(id) }] }) as const
 
-/** Like `overSeeds`, whose final check would reject the rows that these tests write. */
+/** Runs a scenario once per seed. Unlike `overSeeds` it has no final check, which would reject these tests' rows. */
 function onEachSeed(shape: () => ClusterShape, scenario: (cluster: ScenarioCluster) => void): void {
   for (const seed of seeds) {
     const cluster = new ScenarioCluster(seed, shape())

@@ -25,7 +25,7 @@ test('a row that is lost or changed on one node is found, and that node serves n
     overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
       const proposal = cluster.propose(cluster.leader())
       cluster.until('the row is everywhere', () => cluster.holders(proposal) === 3)
-      // The leader may be chosen too, because its rows count no more than the others'.
+      // Damage any node, possibly the leader: the majority of replicas decides which rows are correct.
       const damaged = cluster.random.pick(cluster.ids)
       const { table } = cluster.group(damaged)
       const key = userRowKey(utf8(proposal.key))

@@ -44,7 +44,8 @@ test.for(seeds)(
   (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     const seen = new Set<boolean>()
-    // The simulator draws whether a crash takes the machine with it.
+    // The simulator decides at random whether a crash is a power loss or ends only the process. Repeat until both kinds
+    // have occurred.
     while (seen.size < 2) {
       cluster.agree()
       const old = cluster.leader()

@@ -92,8 +92,8 @@ test.for(cases(5, 200))(
     const few = size * 0.4
     const [left, right] = [swarm.ids.slice(0, few), swarm.ids.slice(few)]
     swarm.isCut = (from, to) => from <= few !== to <= few
-    // Half of the early gossip messages go to the other side. A node that misses them waits for a full state exchange,
-    // and then for its suspicion timeout.
+    // Wait long enough for the slowest node. The partition drops about half of the early gossip, so some nodes suspect
+    // the other side only after a full state exchange, and must then wait for the suspicion timeout.
     swarm.run(75)
     expect([swarm.opinions(left, right), swarm.opinions(right, left)]).toEqual([['dead'], ['dead']])
     expect([swarm.opinions(left, left), swarm.opinions(right, right)]).toEqual([['alive'], ['alive']])
@@ -124,7 +124,7 @@ test.for(seeds)('a node that pauses is suspected, and refutes it (seed %i)', (se
 test.for(seeds)('rumours do not bring a removed member back (seed %i)', (seed) => {
   const swarm = new Swarm(5, seed)
   swarm.stopped.add(one)
-  // The others learn of the removal late, and keep suspecting the node.
+  // Only node 2 learns that node 1 was removed. The other nodes keep gossiping that node 1 is suspect.
   swarm.step(two, { type: 'members', members: swarm.ids.slice(1) })
   swarm.run(15)
   expect([...swarm.called.suspect]).toEqual([one])

@@ -41,7 +41,7 @@ class Writes {
     this.#keyspaces = keyspaces
   }
 
-  /** Does not wait for the responses. */
+  /** Sends one write to each keyspace through node `via`, without waiting for the responses. */
   start(via: NodeId): void {
     const key = `key-${this.#count++}`
     for (const [name, settings] of Object.entries(this.#keyspaces)) {

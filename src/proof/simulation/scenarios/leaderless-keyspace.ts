@@ -16,8 +16,8 @@ export const available = { copy: 'quorum', copies: 3, write: 1, read: 1, conflic
 export const strict = { ...available, write: 2, read: 2 } as const
 
 /**
- * Runs a scenario on the keyspace `features`, and removes it at the end, because the final check expects only
- * the scenarios' own rows.
+ * Creates the keyspace `features` and runs a scenario on it. The keyspace is removed afterwards, because the final
+ * check in `overSeeds` would reject its rows.
  */
 export function overFeatures(
   seeds: readonly number[],

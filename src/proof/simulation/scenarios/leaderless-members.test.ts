@@ -20,7 +20,10 @@ function keysOf(nodes: readonly number[], count: number): string[] {
   return keys.filter(isKept).slice(0, 2)
 }
 
-/** Each node either returns the acknowledged value or reports that it cannot know. Returns how many it found. */
+/**
+ * Reads each key through each node, and expects a value or a retryable error, never "not found". Returns the number of
+ * reads that found a value.
+ */
 function findAll(cluster: ScenarioCluster, nodes: readonly NodeId[], keys: readonly string[]): number {
   let found = 0
   for (const node of nodes) {

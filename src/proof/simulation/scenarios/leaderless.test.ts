@@ -147,7 +147,7 @@ test('a node that missed many large values gets them all', () => {
     cluster.restart(away)
     cluster.until('it is back', () => cluster.isUp(away))
     const repair = { kind: 'keyspace', action: 'repair', name: 'features', key: '', changes: '' } as const
-    // This works only after the nodes have reconnected.
+    // Retry the repair, because it has no effect until the restarted node has reconnected.
     for (let i = 0; i < 20 && keysOn(cluster, away) < keys.length; i++) {
       expect(ask(cluster, writer, repair)).toMatchObject({ status: 'json' })
       cluster.run(100)

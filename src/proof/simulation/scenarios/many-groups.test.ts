@@ -18,7 +18,7 @@ const WITH_DEAD_FOLLOWER = 63
 const DEAD_AT = 3
 const IDLE_WRITES = 3
 const VALUE_BYTES = 1_000
-/** So little data that all of it stays within the log retained behind the table. */
+/** The size of the idle group's values. They fit within `logKeepBytes`, so that group's log is never compacted. */
 const IDLE_VALUE_BYTES = 100
 const KEYS = 8
 const EVERY_MS = 25
@@ -31,7 +31,8 @@ const storage = {
   logKeepBytes: 1 << 10,
 }
 /**
- * A group's maximum log size: the entries retained behind the table plus those awaiting a flush, including overhead.
+ * The maximum size of the log entries that all groups together still need. Each group keeps up to `logKeepBytes` of
+ * flushed entries, and up to `flushBytesMax` of unflushed ones.
  */
 const LIVE_BYTES_MAX = GROUPS * (storage.logKeepBytes + storage.flushBytesMax)
 const LOG_BYTES_MAX = 2 * LIVE_BYTES_MAX + 8 * storage.segmentBytes
@@ -41,7 +42,7 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
     cluster.messages.lose(
       (from, to, group) => group === WITH_DEAD_FOLLOWER && (from === DEAD_AT || (to as number) === DEAD_AT),
     )
-    // The history check covers the system group, which is mostly idle here.
+    // Start a writer for every group but the system group (0), which the final history check covers.
     const writers = Array.from({ length: GROUPS - 1 }, (_, i) => startWriter(cluster, i + 1))
     cluster.until('the idle group has had its writes', () => writers[IDLE - 1]!.written === IDLE_WRITES)
 
@@ -54,7 +55,8 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
       cluster.run(100)
       sample()
     }
-    // The idle group still needs its first entries, so no segment could be removed without rewriting.
+    // The idle group still needs its first entries. So the shared log can have dropped old segments only by copying
+    // those entries to a newer segment.
     for (const id of cluster.ids) {
       expect(cluster.group(id, IDLE).raft.base.index).toBe(0)
       expect(cluster.group(id, IDLE).raft.lastIndex).toBeGreaterThan(IDLE_WRITES)
@@ -64,7 +66,7 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
       0,
     )
 
-    // Rewritten entries are recovered like any others.
+    // Check that entries copied to a newer log segment survive a restart.
     for (const writer of writers) writer.stop()
     cluster.messages.lose(undefined)
     cluster.restartAll()

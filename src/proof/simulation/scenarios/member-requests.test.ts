@@ -156,7 +156,8 @@ test('a leader that crashes in the middle leaves a change that can be asked for 
       cluster.crash(leader)
       ends(cluster, answer)
       const { response } = answer
-      // Each response must be true: `done` took effect, `failed` did not, and any other promises nothing.
+      // A `done` response promises that the change took effect, and `failed` that it did not. Other responses promise
+      // nothing.
       if (response?.status === 'done') {
         const isKnown = (): boolean => cluster.raft(other!).membership.learners.includes(node)
         cluster.until('what was answered holds without who answered', isKnown)

@@ -113,7 +113,8 @@ test.for(seeds)(
 test.for(seeds)('voters that the map no longer names vote again after a start (seed %i)', async (seed) => {
   const { cluster, move, rest } = await filledCluster(seed)
   await move(four, five, three)
-  // The move back waits for node 1, so nodes 4 and 5 are still the majority.
+  // With node 1 down, the move back to nodes 1, 2 and 3 cannot finish, so nodes 4 and 5 remain a majority of the
+  // voters.
   cluster.crash(one)
   await move(one, two, three)
   for (const node of [four, five]) {
@@ -190,7 +191,7 @@ test.for(seeds)('a node that is sent a sealed partition makes its successors (se
   cluster.run(5_000)
   for (const node of [one, two]) cluster.crash(node)
   for (const node of [one, three]) cluster.restart(node)
-  // Node 1 has no majority without it.
+  // Node 2 is down, so these reads succeed only if node 3, which missed the split, has created the new partitions.
   await byClient(cluster, (store) => expectAllRows(store))
   cluster.restart(two)
   rest()

@@ -31,7 +31,7 @@ test('one row, written again and again, does not make the log grow', () => {
       }
     }
     cluster.agree()
-    // Writes continue during a flush.
+    // The bound is generous, because the log keeps growing while a flush is in progress.
     expect(longest).toBeLessThan(WRITES / 2)
   })
 })

@@ -81,7 +81,7 @@ test.for(seeds)('a transaction whose client dies happens everywhere or nowhere (
       const found = (await store.getMany(names.map(keyOf))).map(({ value }) => text(value!))
       expect(new Set(found).size, `${found}`).toBe(1)
       ends.add(found[0]!)
-      // No transaction holds a key for long.
+      // Every key must soon be writable again, so no transaction may have left one locked.
       for (const name of names) await store.put(keyOf(name), utf8('0'), { timeoutMs: 3_000 })
     })
   }
@@ -112,7 +112,7 @@ test.for(seeds)(
       // An undecided transaction is not visible.
       await hold('first')
       expect(await read()).toEqual(['old', 'old', 'old'])
-      // Now it is committed, but not yet finished.
+      // Record the transaction as committed, but leave its write intent unresolved. Reads must see the new value.
       const parts = [{ group, keys: [characters(key)] }]
       await there!.put(recordKey({ id: 'first' }), encodeRecord({ state: 'committed', parts }))
       expect(await read()).toEqual(['first', 'first', 'first'])
@@ -122,7 +122,7 @@ test.for(seeds)(
       expect(await read()).toEqual(['new', 'new', 'new'])
       const record = await there!.get(recordKey({ id: 'second' }))
       expect(decodeRecord(record.value!)).toEqual({ state: 'aborted' })
-      // An intent whose home record never existed does not lock its key forever.
+      // A write intent must not lock its key forever, even if its transaction record never existed.
       const stray = { id: 'third', home: groupId(99), startedMs: 0, kind: 'put', value: utf8('') } as const
       await here!.put(intentKey(key), encodeIntent(stray))
       await store.put(key, utf8('newer'))
@@ -253,7 +253,7 @@ test.for(seeds)(
     }
     const cluster = new ScenarioCluster(seed, { nodes: 3, storage: { ...bounds, flushIntervalMs: 600_000 } })
     const copiesOn = await withPartitions(cluster, 24)
-    // In total 16 times the limit of one group, which a single partition rarely reaches.
+    // Write 16 times one group's size limit, spread over so many partitions that few of them reach that limit.
     const keys = Array.from({ length: 256 }, (_, i) => keyOf(`${i}`))
     await byClient(cluster, async (store) => {
       for (const key of keys) await store.put(key, new Uint8Array(4 << 10))

@@ -103,9 +103,9 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     const rival = cluster.leader()
     cluster.until('it is on its disk', () => cluster.raft(rival).durableIndex === index)
     cluster.crash(rival)
-    // (c) The first two restart. One of them leads, and replicates the old entry to a majority, but no entry of its own
-    // term. Appends that a node without the old entry must reject are let through, so that the leader learns where to
-    // start.
+    // (c) The two nodes from step (a) return. One becomes leader and replicates the old entry to a majority, while the
+    // entries of its own term are delayed. Appends to nodes that lack the old entry are not delayed, because their
+    // rejections tell the leader where to resume.
     messages.slowDown((_from, to, message) => {
       const has = cluster.isUp(nodeId(to)) && cluster.raft(nodeId(to)).termAt(index) === term
       return has && hasEntries(message, message.term) ? LONG_MS : 0
@@ -117,7 +117,7 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     cluster.until('it is everywhere', () => copies.every((id) => cluster.raft(id).termAt(index) === term))
     cluster.run(2 * cluster.electionTimeoutMs)
     expect(cluster.holders(proposal), 'so many copies, and yet not committed').toBe(0)
-    // (d) The rival has the newer term, wins, and replaces it.
+    // (d) The rival's last entry has a newer term, so the rival wins the election and overwrites the old entry.
     cluster.crash(third)
     cluster.cutOff(third === first ? second! : first)
     cluster.restart(rival)
@@ -137,7 +137,8 @@ test('Figure8: the leader crashes repeatedly, with entries in flight', () => {
       for (const id of cluster.ids) {
         if (cluster.isUp(id) && cluster.raft(id).role === 'leader') cluster.propose(id)
       }
-      // Usually too short for the entry to be replicated, but sometimes long enough for an election.
+      // Wait before crashing the leader: usually too briefly for replication, but sometimes long enough for an
+      // election.
       const isLong = random.next() < 0.3
       cluster.run(isLong ? random.between(0, 2 * cluster.electionTimeoutMs) : random.between(0, 3))
       const leader = cluster.presentLeader

@@ -19,8 +19,8 @@ const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 /**
- * Runs a scenario on a keyspace `logs` with three replicas on four nodes, and removes it at the end, because
- * the final check expects only the scenarios' own rows.
+ * Runs a scenario on a primary-replica keyspace `logs`, with three replicas on four nodes. The keyspace is removed
+ * afterwards, because the final check in `overSeeds` would reject its rows.
  */
 function overLogs(acknowledge: Acknowledge, scenario: (cluster: ScenarioCluster) => void): void {
   overSeeds(seeds, { nodes: 4 }, (cluster) => {
@@ -120,7 +120,7 @@ test('what a primary had acknowledged alone, and its successor does not have, is
   })
 })
 
-/** The next primary, once it serves. */
+/** Makes the primary fail by calling `lose`, waits until a new primary serves reads, and returns the new primary. */
 function losePrimary(cluster: ScenarioCluster, lose: (primary: NodeId) => void): NodeId {
   const { primary, epoch } = placeOn(cluster, cluster.leader())!
   lose(primary as NodeId)

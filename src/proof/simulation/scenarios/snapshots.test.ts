@@ -7,7 +7,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** The approximate number of entries that a log may hold before it is truncated: ten values with their rows. */
+/** The number of unflushed bytes that triggers a flush and a log truncation: about ten writes. */
 const FLUSH_BYTES = 600
 const VALUE_BYTES = 40
 const LOG_BYTES_MAX = 8_192
@@ -78,6 +78,6 @@ function snapshots(options: { away: 'cut off' | 'crashed' } & Pick<ClusterShape,
 function proposeMany(cluster: ScenarioCluster, leader: NodeId, count: number): void {
   const proposals = Array.from({ length: count }, () => cluster.propose(leader, { bytes: VALUE_BYTES }))
   cluster.until('all have ended', () => proposals.every(({ outcome }) => outcome !== 'open'))
-  // A flush is due soon after.
+  // Wait for the next periodic flush.
   cluster.run(2 * storage.flushIntervalMs)
 }

@@ -8,7 +8,7 @@ import { ScenarioCluster } from './scenario-cluster.ts'
 import { SteppedClient } from './stepped-client.ts'
 
 const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
-/** In partitions 1, 2, 2 and 3. The first key that a transaction writes names its home. */
+/** Keys in partitions 1, 2, 2 and 3. A transaction's record is stored in the partition of its first written key. */
 const [a, m, n, x] = [keyOf('a'), keyOf('m'), keyOf('n'), keyOf('x')]
 const puts = (value: string, ...keys: Uint8Array[]) => ({
   operations: keys.map((key): Operation => ({ kind: 'put', key, value: utf8(value) })),
@@ -147,7 +147,7 @@ test(
 test(
   'keys that come and go are not all read as absent',
   schedule(async ({ first, second, wait }) => {
-    // One of the two keys always exists, but never the one that is being read.
+    // Moves the value to the other key just before a read. One key always exists, yet each read finds its key absent.
     const leave = async (from: Uint8Array, to: Uint8Array): Promise<void> => {
       await first.store.put(to, utf8('here'))
       await first.store.delete(from)

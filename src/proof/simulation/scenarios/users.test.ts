@@ -111,8 +111,8 @@ test('a node without a copy of a partition passes the user on as well', async ()
 })
 
 /**
- * How many of a quiet user's 20 writes commit on the first attempt, each right after a burst that would fill
- * the leader's queue.
+ * Returns how many of a quiet user's 20 writes commit on the first attempt. Before each write, a noisy user with the
+ * given `limits` sends a burst large enough to fill the leader's queue.
  */
 function servedBesideNoise(limits: UserLimits): number {
   const cluster = new ScenarioCluster(1, { nodes: 3, raft: { uncommittedBytesMax: 32 << 10, lingerMs: 0 } })

@@ -33,7 +33,7 @@ const ranges = [
   { from: utf8('k0005'), to: utf8('k003x') },
 ]
 
-/** Runs watchers on all kinds of ranges while clients write and `happens` runs. */
+/** Runs the scenario `happens` while clients write and watchers follow several kinds of key range. */
 function watched(
   shape: Partial<ClusterShape>,
   happens: (cluster: ScenarioCluster, watchers: readonly WatchingClient[]) => void,

@@ -8,7 +8,7 @@ export interface CheckSetting {
 }
 
 export interface CheckDescription {
-  /** A one-line description: the history's functions, and the property that is checked. */
+  /** A one-line description of the operations that the history must contain, and of the property that is checked. */
   readonly about: string
   readonly family: CheckFamily
   /** The shared options that apply to this check. */

@@ -21,10 +21,7 @@ import { suggest } from './suggest.ts'
 
 /** Names a check and its options. */
 export interface CheckRequest {
-  /**
-   * The name of a check in `checks`. If omitted, it is inferred from the tool that recorded the history, where that
-   * tool suits only one check.
-   */
+  /** The name of a check in `checks`. It can be omitted if only one check suits the tool that recorded the history. */
   readonly model?: CheckName | (string & {})
   /** The claimed consistency model of transactions (default `serializable`). */
   readonly consistency?: ConsistencyModel | IsolationLevel | (string & {})

@@ -56,7 +56,7 @@ const verdicts: readonly (readonly [
     { verdict: 'valid', statistics: { acknowledged: 3, found: 3 } },
   ],
   ['set.edn', (history) => checkSetFull(history, { linearizable: true }), { verdict: 'valid' }],
-  // Its adds are of pairs, [0 17], and its one read is of single numbers: every element is lost.
+  // This history adds pairs such as [0 17], but its only read returns single numbers, so every element is lost.
   ['set_full.edn', (history) => checkSetFull(history), { verdict: 'invalid', statistics: { lost: 293 } }],
   [
     'long-fork.edn',

@@ -22,14 +22,14 @@ interface Mutated {
   readonly check: (history: RecordedHistory) => CheckResult
   /** A sequential history of a correct object, in which the processes take turns. */
   readonly turns: (below: Below) => readonly Turn[]
-  /** Which responses are changed, and to what. */
+  /** The name of the operation, such as `read`, whose response `mutate` corrupts. */
   readonly f: string
   readonly mutate: (answer: HistoryValue, below: Below) => HistoryValue
 }
 
 const times = <One>(count: number, one: (at: number) => One): One[] =>
   Array.from({ length: count }, (_, at) => one(at))
-/** Process 0 writes 1, 2 …, and another process reads each value right after it is written. */
+/** Process 0 writes 1, 2 …, and process 0 or 1 reads each value right after it is written. */
 const registerTurns = (below: Below): Turn[] =>
   times(6, (at): Turn[] => [
     [0, 'write', at + 1],
@@ -114,7 +114,7 @@ const cases: Readonly<Record<string, Mutated>> = {
         [1, 'read', null, [...times(at + 1, (older) => older), ...times(at + 1, (older) => older + 10)]],
       ]).flat(),
     f: 'read',
-    // The most recent write may be missing.
+    // Remove any element but the last, because a read that lacks only the most recent write is still valid.
     mutate: (answer, below) => [
       ...(withoutOne((answer as HistoryValue[]).slice(0, -1), below) as HistoryValue[]),
       (answer as HistoryValue[]).at(-1)!,
@@ -134,7 +134,8 @@ const cases: Readonly<Record<string, Mutated>> = {
     check: (history) => checkFencedMutualExclusion(history),
     turns: () => times(6, (at): Turn => [at, 'acquire', null, at + 10]),
     f: 'acquire',
-    // The first grant has no predecessor to compare with, but the next grant then has a smaller token.
+    // Lower a grant's token to that of an earlier grant. For the first grant (token 10), raise the token instead, so
+    // that the second grant's token is no longer greater.
     mutate: (answer, below) =>
       (answer as number) === 10 ? 11 + below(9) : 10 + below((answer as number) - 10),
   },

@@ -7,7 +7,7 @@ import { parseHistory } from './parse-history.ts'
 import { externalHistories } from './testing/external-histories.ts'
 import { writeHistory } from './write-history.ts'
 
-/** Real prefixes of histories in every format. */
+/** Returns short sample histories in every format. */
 function samples(): readonly string[] {
   const history = parseHistory(
     '[{:index 3, :type :invoke, :process 0, :f :txn, :value [[:append 1 2.5] [:r "ä" #{1 {2 nil}}]], :time 17}\n' +

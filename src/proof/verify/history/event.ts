@@ -32,9 +32,9 @@ export interface HistoryEvent {
 export type EventType = 'invoke' | 'ok' | 'fail' | 'info'
 
 /**
- * A value in a history, as parsed from EDN or JSON. EDN's keywords and symbols are strings here (`:x` is `'x'`), its
- * `nil` and JSON's null are null, its lists and vectors arrays; maps of EDN and objects of JSON are Maps (`{0 100}` has
- * the key 0, `{"0": 100}` the key `'0'`), sets are Sets. Integers that a double cannot hold are bigints.
+ * A value in a history, as parsed from EDN or JSON. EDN keywords and symbols become strings (`:x` is `'x'`), `nil`
+ * becomes null, lists and vectors become arrays, and sets become Sets. EDN maps and JSON objects become Maps: `{0 100}`
+ * has the key 0, and `{"0": 100}` has the key `'0'`. Integers that a double cannot hold become bigints.
  */
 export type HistoryValue =
   | null

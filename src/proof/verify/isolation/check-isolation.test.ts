@@ -59,7 +59,7 @@ describe('isolation of tiny histories', () => {
         seen[`${consistency} ${verdict}`] = (seen[`${consistency} ${verdict}`] ?? 0) + 1
       }
     }
-    // Each level had enough valid and invalid histories, and was distinguished from the next level.
+    // Check that the sample is useful: each isolation level rejects many histories, and more than the level below it.
     for (const level of isolationLevels) expect(seen[`${level} invalid`]).toBeGreaterThan(HISTORIES / 25)
     for (let at = 1; at < isolationLevels.length; at++) {
       expect(seen[`${isolationLevels[at]} invalid`]).toBeGreaterThan(

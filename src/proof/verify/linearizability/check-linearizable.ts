@@ -112,8 +112,8 @@ const TURN_GROWTH = 4
 const SLICE_STEPS = 4_096
 
 /**
- * Checks the parts round-robin, so that a hard valid part does not hide an easy invalid one. A part that
- * needs too much memory is abandoned, and the others continue.
+ * Checks the independent parts of a history round-robin, so that one slow part cannot use up the budget before a
+ * violation in another part is found. A part that needs too much memory is abandoned, and the others continue.
  */
 function takeTurns<Input, Output>(
   parts: readonly Part<Input, Output>[],

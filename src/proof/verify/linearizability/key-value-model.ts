@@ -383,7 +383,7 @@ function predecessorsOf(steps: readonly Step[], writes: readonly VersionedWrite[
   return predecessors
 }
 
-/** The first acknowledged write of a key with a newer version. */
+/** Returns the operation index of the first of `writes` whose version is greater than `version`, if there is one. */
 function firstNewer(writes: readonly VersionedWrite[], version: number): number | undefined {
   let low = 0
   let high = writes.length
@@ -396,7 +396,7 @@ function firstNewer(writes: readonly VersionedWrite[], version: number): number 
 }
 
 /**
- * The versions that an acknowledged operation shows its keys to have had when it took effect. Absent keys are omitted.
+ * Returns the key versions that an acknowledged operation observed by a read or a comparison. Absent keys are omitted.
  */
 function versionsSeen(step: Step): { readonly key: number; readonly version: number }[] {
   switch (step.kind) {

@@ -13,7 +13,7 @@ const account: Model<number, AccountInput, number | 'not enough' | 'paid'> = {
   step(balance, input, output) {
     if (!('pay' in input)) return output === balance ? balance : refused
     const isEnough = balance + input.pay >= 0
-    // With an unknown outcome, return the effect that it has if it happens.
+    // If the payment's outcome is unknown, return the balance as if the payment was processed.
     if (output === undefined) return isEnough ? balance + input.pay : balance
     if (isEnough !== (output === 'paid')) return refused
     return isEnough ? balance + input.pay : balance

@@ -137,8 +137,8 @@ function dependenciesAt(
         own.push(operation.value)
         continue
       }
-      // Finds the versions that this read could have seen. The reader's own writes appear at the end of the value, and
-      // it cannot read the version that it will commit itself.
+      // Find the versions that this read could have seen. The value read must be the version followed by the reader's
+      // own writes. The version that the reader itself commits is excluded.
       const place = writers.indexOf(reader)
       const found = versions.flatMap((version, at) =>
         reads(operation, [...version, ...own]) &&

@@ -246,8 +246,7 @@ describe('one anomaly each, of lists', () => {
   })
 
   test('G2-item-process and G2-item-realtime: two missed writes, closed by the order of a client, or of time', () => {
-    // The last transaction reads x before the long one appends to x. The long one reads y before the first appends to
-    // y.
+    // `last` misses the append of `long` to x, and `long` misses the append of `first` to y.
     const first = steps(['append', 'y', 1])
     const long = steps(['r', 'y', []], ['append', 'x', 1])
     const last = steps(['r', 'x', []])
@@ -385,7 +384,7 @@ describe('one anomaly each, of registers', () => {
       { ...steps(['w', 'y', 2], ['r', 'x', 1]), process: 3 },
     )
     const events = history.events.map((event, index) => ({ ...event, index }))
-    // The last is called first, so that its read of x may be of the older version.
+    // Move the last transaction's call to the start, so that real time allows it to read the older version of x.
     const early = { ...history, events: [events[6]!, ...events.slice(0, 6), events[7]!] }
     const numbered = { ...early, events: early.events.map((event, index) => ({ ...event, index })) }
     const result = checkTransactions(numbered, { workload: 'rw-register', linearizableKeys: true })

@@ -64,13 +64,13 @@ const costly: readonly Definition[] = [
     'strong-session-consistent-view',
     (all, accepts) => hasVersionOrder(all, consistentView, 'process', accepts),
   ],
-  // This model depends on when transactions began, which histories do not record.
+  // Checked like consistent view. The two differ only by transaction start times, which histories do not record.
   ['forward-consistent-view', (all, accepts) => hasVersionOrder(all, consistentView, 'none', accepts)],
 ]
 
 /**
- * These are checked only if one list explains all reads of each key, and every transaction's outcome is known. They
- * constrain reads only weakly, so a read may show writes that were rolled back.
+ * The read-uncommitted models, in which a read can show writes that were rolled back. The checker is required to find
+ * their violations only if all reads of each key agree on one order, and every transaction's outcome is known.
  */
 const uncommitted: readonly Definition[] = [
   ['read-uncommitted', (all, accepts) => hasWriteOrder(all, 'none', accepts)],
@@ -78,7 +78,7 @@ const uncommitted: readonly Definition[] = [
   ['strong-read-uncommitted', (all, accepts) => hasWriteOrder(all, 'realtime', accepts)],
 ]
 
-/** These models are only partly checked, so only reported violations are verified. */
+/** Models whose violations the checker can miss. The test verifies only that each reported violation is real. */
 const inPart: readonly Definition[] = [
   ['update-serializable', hasUpdateOrder],
   ['update-atomic', (all, accepts) => hasVisibility(all, 'update-atomic', accepts)],
@@ -175,7 +175,8 @@ describe.each(families)(
         const transactions = readTransactions(history)
         const accepts = workload === 'rw-register' ? takenForGranted(options, transactions) : undefined
         const isWhole = readAllAtEnd && !counts.has('internal')
-        // The options' assumptions about keys need not hold, and the search does not check them.
+        // Whether the models that the checker reports as satisfied must really hold. That is not required with register
+        // options, whose assumptions about keys can be false and are not verified by the checker's search.
         const isTold = !counts.has('internal') && family.options === undefined
         const isSearched = workload === 'rw-register' && family.options === undefined
         const satisfied = new Set(
@@ -198,7 +199,8 @@ describe.each(families)(
           isWhole &&
           !counts.has('incompatible-order') &&
           transactions.every(({ outcome }) => outcome !== 'unknown')
-        // With this option, a written version need not follow the version that was read.
+        // For registers with default options, do not constrain the version order: under read uncommitted, a
+        // transaction's write need not follow the version that it read.
         const acceptsUncommitted = isSearched ? undefined : accepts
         for (const [model, isAllowed] of uncommitted)
           hold(model, isAllowed(transactions, acceptsUncommitted), isOneList)

@@ -102,7 +102,7 @@ test('of two appends of one transaction the second is not read without the first
 })
 
 test('lists: what depends on the order of unread elements is left open, if no likely order explains it', () => {
-  // Each missed what the other appended, and both appended to x: whichever was first, the second did not see it.
+  // Each transaction missed the other's append, and both appended to x. No read shows which append to x came first.
   const history = concurrentHistory(
     steps(['append', 'x', 1], ['r', 'y', []]),
     steps(['r', 'x', []], ['append', 'x', 2], ['append', 'y', 1]),
@@ -206,7 +206,7 @@ test('forward consistent view says no more than consistent view of what has no r
 })
 
 describe('single objects', () => {
-  /** Invocations and completions in this order. A transaction without a completion stays open throughout. */
+  /** Checks the history against each of the consistency models, and returns the verdicts. */
   const checkAll = (history: ReturnType<typeof recordedHistory>, ...models: readonly string[]) =>
     models.map(
       (consistency) =>
@@ -315,7 +315,8 @@ describe('single objects', () => {
   })
 
   test('causal consistency is not taken for PRAM', () => {
-    // The list shows the first writer's element, but only the second writer was seen. No order of steps explains that.
+    // The reader sees the append of `first` to x, but not its earlier append to y. PRAM forbids that. Causal
+    // consistency allows it, because the reader counts as having seen only `second`, the last writer of x.
     const first = steps(['append', 'y', 1], ['append', 'x', 1])
     const second = steps(['append', 'x', 2])
     const history = recordedHistory(

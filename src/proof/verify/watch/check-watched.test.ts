@@ -73,7 +73,7 @@ describe('watches', () => {
 
   it('that began anew must show what was called since', () => {
     const watcher = (shown: readonly Change[]) => ({ one: ['compacted' as const, shown] })
-    // The writes of this history were called before; only the last one is certain.
+    // All writes were called before the watcher restarted, so it is valid for it to receive only the last one.
     expect(check(written, watcher([LAST])).verdict).toBe('valid')
     const about = { process: 'w', f: 'watch', key: 'w', value: null }
     const call = (process: number, f: string, change: Change) => [

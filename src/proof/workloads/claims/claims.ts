@@ -88,7 +88,7 @@ const workloadOf = (
             const had = held.get(worker) ?? late.get(worker)!
             const { claim } = had
             late.set(worker, had)
-            // If the worker has lost the lock, it still makes this one call with it, and then forgets it.
+            // Forget a lock that is released or lost. The current call still uses a lost lock, which tests fencing.
             if (f === 'release' || claim.signal.aborted) held.delete(worker)
             if (f === 'release') {
               await had.end()
@@ -180,9 +180,7 @@ export const locks: Workload = workloadOf(
 
 const REMOTE_LEASE_MS = 1_000
 
-/**
- * Tests mutual exclusion between remote lock holders, which every second worker serves, and local callers of `lock`.
- */
+/** Tests mutual exclusion when half of the workers use the remote lock API, and the other half call `lock`. */
 export const remoteLocks: Workload = workloadOf(
   'remote-locks',
   'holds a lock by token and heartbeats, beside holders that use lock; no write with an older token is accepted',

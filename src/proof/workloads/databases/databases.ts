@@ -20,8 +20,8 @@ const DEATH_MS_MAX = 120
 const UNHEARD_RATE = 0.1
 
 /**
- * The two-phase commit of `dure.databases`: the decision is stored in the store under test, and the databases are
- * models. In the situations where three-phase commit becomes inconsistent, this protocol must block.
+ * Tests the two-phase commit of `dure.databases` on two simulated databases. Commit decisions are kept in the store
+ * under test. Under faults that would make three-phase commit inconsistent, this protocol must block instead.
  */
 export const databases: Workload = {
   name: 'databases',

@@ -125,8 +125,8 @@ const openStreams = (
   })
 
 /**
- * Returns, for each stream, its events as `[number, event, saw, program]`, the same events as the topic of all streams
- * has them, and the state that a new process of each program loads.
+ * Returns three things for each stream: its events as `[number, event, saw, program]`; its events as read from the
+ * topic that combines all streams; and its state as loaded by a new process of each program release.
  */
 async function allOf(
   context: WorkerContext,

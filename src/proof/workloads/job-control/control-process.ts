@@ -44,8 +44,8 @@ export const debounceKeyOf = (value: number): string =>
 export const jobLogOf = (value: number): string => `job ${value}`
 
 /**
- * An entry in a handler's log. It writes `start` while it still owns the job, and `confirm` in the transaction that
- * completes the job.
+ * An entry in a job handler's log. The handler writes `start` while it still owns the job, and `confirm` in the
+ * transaction that completes the job.
  */
 export type LogEntry = readonly [event: 'start' | 'confirm', token: number, data: number]
 
@@ -78,7 +78,7 @@ export class ControlProcess {
     this.#workers.start()
   }
 
-  /** Replaces the workers. The old ones release the jobs that do not end at once. */
+  /** Replaces the workers. The old workers wait briefly, and then return their unfinished jobs to the queue. */
   restart(): void {
     this.#closing.push(this.#workers.close())
     this.#workers = this.#newWorkers()
@@ -99,8 +99,7 @@ export class ControlProcess {
 
   async debounce(value: number, timeoutMs: number): Promise<void> {
     const debounce = { key: debounceKeyOf(value), delayMs: DEBOUNCE_MS, delayMsMax: 2 * DEBOUNCE_MS }
-    // Debounced adds are merged only if they also have the same job `key`, so either all adds of a debounce key set one
-    // or none does.
+    // Derive the job `key` from the debounce key, because debounced adds are merged only if their job keys match too.
     const hasKey = Math.floor(value / ADDS_PER_DEBOUNCE_KEY) % 3 === 0
     const options = { debounce, key: hasKey ? debounce.key : undefined }
     if (this.#context.runtime.random.next() < 0.5) await this.#debounced.add(value, { ...options, timeoutMs })
@@ -174,7 +173,7 @@ export class ControlProcess {
     const states = await readStates()
     const found = new Map(states).set('left', left)
     for await (const { key, value } of this.#logs.list(call)) found.set(key, value)
-    // An add with an unknown outcome may have committed meanwhile.
+    // An earlier add with an unknown outcome can commit during these reads. If so, throw so that the caller retries.
     const isLate = [...states.values()].some(
       (state) => state === 'waiting' || state === 'running' || state === 'delayed',
     )

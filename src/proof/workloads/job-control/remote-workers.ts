@@ -64,8 +64,8 @@ export class RemoteWorkers implements AsyncDisposable {
 }
 
 /**
- * Turns the expected errors, store faults and loss of the job's claim, into undefined. The job runs again when its
- * lease expires.
+ * Resolves to undefined if `call` fails because of a store fault or because the job's claim was lost. Both errors are
+ * expected, and the job runs again when its lease expires.
  */
 function unlessFaulted<Value>(call: Promise<Value>): Promise<Value | undefined> {
   return call.catch((error: unknown) => {

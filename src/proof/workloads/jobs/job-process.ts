@@ -13,8 +13,8 @@ import { probeFairness } from './probe-fairness.ts'
 /** One job in this many never succeeds. */
 const HOPELESS_ONE_IN = 20
 /**
- * The share of the attempts of always-failing jobs that `onError` dead-letters. Without that, they might never end:
- * when only such jobs are left, the circuit breaker opens, and their failures do not count as attempts.
+ * The probability that `onError` dead-letters an always-failing job after an attempt. Such jobs might otherwise never
+ * end: once only they are left, the circuit breaker opens, and failures no longer count towards the attempt limit.
  */
 const DEAD_LETTER_RATE = 0.5
 /**
@@ -166,7 +166,7 @@ export class JobProcess {
     const queues = [this.#queue, this.#ordered]
     const counts = await Promise.all(queues.map((queue) => queue.count({ timeoutMs })))
     const left = counts.reduce((sum, { waiting, delayed, running }) => sum + waiting + delayed + running, 0)
-    // Waiting for a retry is not a stall. NaN differs from every count, and so restarts the detector.
+    // A job that is waiting for a retry is not stalled. Passing NaN, which equals no count, resets the stall detector.
     const isWaiting = counts.some(({ delayed }) => delayed > 0)
     if (left > 0 && !isStalled(isWaiting ? Number.NaN : left))
       throw new DureError('unavailable', `${left} jobs are not done yet`)

@@ -20,7 +20,7 @@ const ADDED_MAX = 5
 
 /**
  * Clients on all sides of a network partition add to a number. In the end, each acknowledged addition must count once.
- * With `isCurrent`, that must also hold for every earlier read.
+ * With `isCurrent`, clients also read during the run, and each read must include all additions acknowledged before it.
  */
 export const additionsLoad = ({ isCounter = true, isCurrent = false }): Workload => ({
   name: 'additions',

@@ -12,8 +12,9 @@ const TTL_MS = 1_000
 const RELEASE_RATE = 0.2
 
 /**
- * A lock that is a row on a lease, and so disappears with its holder. The holder uses a resource that rejects a fencing
- * token smaller than one it has seen, so a holder that is unaware of losing its lease does no harm.
+ * Tests a lock that is stored as a row attached to a lease, so the lock is freed when the lease expires. The protected
+ * resource rejects any fencing token lower than the highest it has seen, so a holder that is unaware of losing its
+ * lease does no harm.
  */
 export const lease: Workload = {
   name: 'lease',
@@ -69,7 +70,7 @@ async function acquire(store: KeyValueStore, rows: Rows, timeoutMs: number): Pro
     await rows.write('holder', granted.token, { ifVersion: absent, lease: granted })
     return granted
   } catch (error) {
-    // If the row was written after all, releasing the lease deletes it.
+    // The write can have succeeded despite the error. Releasing the lease deletes the row in that case.
     void granted.release().catch(() => {})
     if (error instanceof DureError && error.code === 'comparison-failed') return undefined
     throw error

@@ -6,7 +6,7 @@ const semiSynchronous = { copy: 'primary', copies: 3, acknowledge: 2 } as const
 const synchronous = { copy: 'primary', copies: 3, acknowledge: 'all' } as const
 
 /**
- * A primary-backup workload. A write is acknowledged once two of three replicas have it, so every new primary has it.
+ * A primary-replica workload. A write is acknowledged once two of three replicas have it, so it survives any failover.
  */
 export const primary: Workload = {
   name: 'primary',
@@ -20,7 +20,7 @@ export const primary: Workload = {
 }
 
 /**
- * A primary-backup workload. A write is acknowledged once all in-sync replicas have it, so any of them can become the
+ * A primary-replica workload. A write is acknowledged once all in-sync replicas have it, so any of them can become the
  * primary.
  */
 export const inStep: Workload = {

@@ -167,7 +167,7 @@ class Program {
     if (last === undefined) return found
     await this.#rows.upTo(last, { waitMs: timeoutMs })
     for await (const { key, value } of this.#rows.list({ timeoutMs })) found.set(`row ${key}`, value)
-    // An event with an unknown outcome may have been appended since the topic was read.
+    // Check that the topic has not grown since it was read, because a publish with an unknown outcome can commit late.
     if (positionToText((await this.#log.extent(this.#topic.name)).end) !== last)
       throw new DureError('unavailable', 'the topic has grown while it was read')
     return found

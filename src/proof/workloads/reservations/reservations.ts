@@ -18,8 +18,8 @@ const END_MS_MAX = 30_000
  */
 const MEAN_MS = 250
 /**
- * The number of clients that make reservations and run the services. A change of one saga wakes every worker that could
- * continue it.
+ * The number of clients that make reservations and run the services. It is limited because each change to a saga wakes
+ * the workers of all these clients.
  */
 const RESERVING = 6
 /** The timeout of a reservation. Some handlers exceed it. */

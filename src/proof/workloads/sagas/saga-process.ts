@@ -65,7 +65,7 @@ function pass<Result>(value: number, call: (box: Box) => Result): Result {
   return result
 }
 
-/** Whether the saga's last step always fails, or its function throws before that step. */
+/** Whether this saga is meant to fail, either in its last step or by throwing before that step. */
 export const alwaysFails = (value: number): boolean => value % 5 === 3
 
 /**

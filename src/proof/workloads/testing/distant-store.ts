@@ -73,7 +73,7 @@ export class DistantStore implements KeyValueStore {
   }
 
   commit(transaction: Transaction, options: { readonly timeoutMs?: number } = {}): Promise<CommitResult> {
-    // The reference store accepts only its own leases.
+    // Send a commit that uses a lease to the store instance that granted the lease, because no other accepts it.
     const [first] = transaction.operations
     const lease = first?.kind === 'put' ? first.lease : undefined
     const store = (lease && this.#leases.get(lease.id)?.owner) ?? this.#store

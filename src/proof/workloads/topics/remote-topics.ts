@@ -121,8 +121,7 @@ class Server {
     }
     for await (const { data } of this.topic.read({ follow: false })) add('published', data)
     for await (const { data } of this.topic.deadLetters(GROUP)) add('dead', data)
-    // An acknowledgement with an unknown outcome is counted as successful only if no other acknowledgement of its event
-    // is.
+    // Count an acknowledgement with an unknown outcome only if its event has no other acknowledgement that counts.
     const { acks } = this.#shared
     const counted = new Set(acks.filter(({ outcome }) => outcome === 'ok').map(({ value }) => value))
     for (const { value, outcome } of acks) {

@@ -36,8 +36,8 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
     let values = 0
     let start: Cursor | undefined
     /**
-     * The value of the final marker write, which tells watchers that the run is over, once it is acknowledged. It is
-     * reset if a watcher may have restarted after that write.
+     * The value of the final marker write, which tells watchers that the run is over. Set when that write is
+     * acknowledged, and cleared if a watcher restarts from a cursor that could be past the write.
      */
     let last: HistoryValue | undefined
     /** The number of new cursors that watchers took after a `compacted` error. */

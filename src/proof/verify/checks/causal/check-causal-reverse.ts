@@ -16,10 +16,7 @@ export interface CausalReverseResult extends CheckResult {
 export interface CausalReverseStatistics {
   readonly writes: number
   readonly reads: number
-  /**
-   * The number of reads that saw a write, but missed an earlier write that was acknowledged before the first one was
-   * called.
-   */
+  /** The number of reads that saw a write B but missed a write A, although A was acknowledged before B was called. */
   readonly reversed: number
 }
 
@@ -78,8 +75,8 @@ export function checkCausalReverse(
       if (newest === undefined || write.call > newest.call) newest = write
     }
     if (newest === undefined) continue
-    // Count the writes that this read must see: those acknowledged before `newest`, the last-called write that it saw,
-    // was called. The other writes that it saw were called earlier, so they add no requirement.
+    // Count the writes that this read must see: those acknowledged before `newest` was called. Of the writes that the
+    // read saw, `newest` was called last, so the others add no requirement.
     const due = countBefore(acknowledged, newest.call)
     let seenDue = 0
     for (const value of answer) {

@@ -32,9 +32,7 @@ export interface LogStatistics {
   readonly acknowledged: number
   /** Distinct messages that were polled. */
   readonly polled: number
-  /**
-   * The number of acknowledged messages that no client polled. Those that a client polled past count as lost instead.
-   */
+  /** The number of acknowledged messages that no client polled, excluding skipped messages, which count as lost. */
   readonly unseen: number
   /** Sends of one transaction that were interleaved with other sends, which is allowed. */
   readonly interleavedSends: number
@@ -171,8 +169,8 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
 }
 
 /**
- * Given a position in a partition's log, returns a message at or after it that a client polled, and could not have
- * reached without polling that position too. Undefined if there is none.
+ * Looks for evidence that a client should have polled position `index` of a partition's log. Returns a polled message
+ * that the client could reach only by passing that position, or undefined if there is none.
  */
 type Beyond = (index: number) => KnownMessage | undefined
 
@@ -234,7 +232,7 @@ function polledSpans(
 
 function beyondSpans(spans: readonly PolledSpan[]): Beyond {
   const sorted = spans.toSorted((left, right) => left.from - right.from)
-  /** For each span, the furthest-reaching one among it and its predecessors. */
+  /** `furthest[i]` is the span that ends last among `sorted[0]` to `sorted[i]`. */
   const furthest: PolledSpan[] = []
   for (const span of sorted) {
     const before = furthest.at(-1)

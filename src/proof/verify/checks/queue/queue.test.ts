@@ -59,7 +59,10 @@ function outOf(operations: readonly RecordedOperation[]): Out[] {
     )
 }
 
-/** Tries every matching of dequeues to enqueues, and returns the minimum of `left` over the unmatched ones. */
+/**
+ * Tries every way of matching dequeues to enqueues. Calls `left` with each matching's unmatched enqueues, and returns
+ * the lowest result.
+ */
 function everyMatching(
   outs: readonly Out[],
   enqueues: readonly RecordedOperation[],

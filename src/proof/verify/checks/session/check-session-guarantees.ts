@@ -32,8 +32,8 @@ export interface SessionGuaranteesOptions extends CheckOptions {
 
 export interface SessionGuaranteesResult extends CheckResult {
   /**
-   * The verdict for each session guarantee. `unknown` means that the history could not be checked, or that it violates
-   * a combination of guarantees in which this one may not be at fault.
+   * The verdict for each session guarantee. `unknown` means either that the history could not be checked, or that
+   * several guarantees cannot hold together and the check cannot tell which one is violated.
    */
   readonly guarantees: Readonly<Partial<Record<SessionGuarantee, Verdict>>>
   readonly statistics: SessionGuaranteesStatistics

@@ -74,8 +74,8 @@ interface Session {
   readonly written: { readonly node: number; readonly upTo: number }[]
   readonly places: Map<number, number>
   /**
-   * For each of the session's own writes that it has read: the position in `written` up to which its later writes
-   * already have an edge to that write. This avoids duplicate edges.
+   * Prevents duplicate edges when a session reads its own write W more than once. Maps W to the position in `written`
+   * up to which the session's later writes already have an edge to W.
    */
   readonly ownOlder: Map<number, number>
   lastRead: number | undefined

@@ -46,7 +46,10 @@ export function elementsRead(history: RecordedHistory, read: RecordedOperation):
   })
 }
 
-/** Why a read that returned at this time cannot contain the element; undefined if its add explains it. */
+/**
+ * Explains why a read that returned at event `returned` must not contain the element. Returns undefined if the read is
+ * allowed to contain it.
+ */
 export function whyUnexpected(
   element: AddedElement | undefined,
   returned: number,

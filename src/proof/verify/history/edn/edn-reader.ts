@@ -39,8 +39,9 @@ for (const character of '@~^`') wordClass[character.charCodeAt(0)] = 2
 const cutOff = 'The input is truncated or malformed there: repair it, or record it again.'
 
 /**
- * Reads EDN (github.com/edn-format/edn), form by form. Keywords and symbols become strings, lists arrays, and a tagged
- * form the form itself: `#jepsen.history.Op{…}` is its map, `#inst "…"` its text. A ratio becomes the nearest double.
+ * Reads EDN (github.com/edn-format/edn), one form at a time. Keywords and symbols become strings, lists become arrays,
+ * and a ratio becomes the nearest double. Tags are dropped, so `#jepsen.history.Op{…}` reads as a map and `#inst "…"`
+ * as a string.
  */
 export class EdnReader {
   readonly #source: TextSource

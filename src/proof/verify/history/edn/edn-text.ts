@@ -36,7 +36,10 @@ function textOf(value: HistoryValue, isInList: boolean): string {
   }
 }
 
-/** An integral double beyond the safe range is written so that it does not read back as a bigint. */
+/**
+ * Formats a number as EDN. A whole number beyond the safe integer range gets a decimal point or an exponent, so that it
+ * does not read back as a bigint.
+ */
 export function numberText(value: number): string {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0.0' : String(value)
   if (Number.isNaN(value)) return '##NaN'

@@ -6,8 +6,8 @@ import { formatValue } from '../value/format-value.ts'
 const wordsOfType = new Set<HistoryValue>(['invoke', 'ok', 'fail', 'info'])
 
 /**
- * Builds an event from fields in any order, and validates their types. Fields that Jepsen's users omit get
- * defaults: `index` increments, `f` is `txn`, and all events without a process share one.
+ * Builds an event from fields in any order, and validates their types. Omitted fields get defaults: `index` is the
+ * previous event's index plus one, `f` is `txn`, and `process` is 0.
  */
 export class EventBuilder {
   readonly #source: TextSource

@@ -37,9 +37,9 @@ const letterR = 114
 const letterW = 119
 
 /**
- * Reads sessions of transactions as AWDIT and its peers write them: `r key value` or `w key value` a line, `-----` before
- * the next transaction, `=====` before the next session; or `r(key,value,session,transaction)`, see `NumberedSessions`.
- * Chunks may be cut anywhere.
+ * Reads sessions of transactions in the text format of the AWDIT isolation checker. Each line is `r key value`,
+ * `w key value`, `-----` (next transaction) or `=====` (next session). The format `r(key,value,session,transaction)`
+ * is also accepted; see `NumberedSessions`. The input can be split into chunks at any point.
  *
  * ```ts
  * readSessions(['w 0 1\n=====\nr 0 1\n'], visitor)

@@ -25,7 +25,7 @@ function problemOf(text: string): string {
 /** The result of JSON.parse, with objects converted to Maps. */
 function withMaps(value: unknown): HistoryValue {
   if (Array.isArray(value)) return value.map(withMaps)
-  // Printed without an exponent, it is an integer with more digits than a double can hold.
+  // Convert integers beyond the safe range to bigints, as `JsonReader` does unless they have an exponent.
   if (typeof value === 'number' && /^-?\d{16,}$/.test(String(value)) && !Number.isSafeInteger(value))
     return BigInt(String(value))
   if (typeof value !== 'object' || value === null) return value as HistoryValue
@@ -37,7 +37,7 @@ describe('the reader of JSON', () => {
     fc.assert(
       fc.property(fc.json(), fc.nat(), (text, place) => {
         const value = JSON.parse(text)
-        // JSON.parse keeps only the last of duplicate keys, and `__proto__` is not an ordinary object key.
+        // Skip inputs with `__proto__`, which is not an ordinary object key.
         fc.pre(!text.includes('__proto__'))
         const expected = withMaps(value)
         expect(read(text)).toEqual(expected)

@@ -31,8 +31,8 @@ export function decodeTagged(value: HistoryValue, fail: (expected: string) => Er
 type Tag = '$map' | '$set' | '$number'
 
 /**
- * Whether a JSON key is one of the tags that encode values which JSON cannot express. A real map whose only key is such
- * a tag is written as a `$map`, so that it is not mistaken for one.
+ * Whether a JSON key is a tag: `$map`, `$set` or `$number`. An ordinary map whose only key is one of these names is
+ * written in the `$map` encoding, so that readers do not mistake it for a tagged value.
  */
 export function isTag(key: HistoryValue): key is Tag {
   return key === '$map' || key === '$set' || key === '$number'

@@ -22,7 +22,7 @@ export function historyValues(): fc.Arbitrary<HistoryValue> {
   return value
 }
 
-/** Integers that are bigints when they are read, because a double may not hold them. */
+/** Generates integers beyond the safe range of a double, which the history readers return as bigints. */
 function beyondDoubles(): fc.Arbitrary<bigint> {
   return fc
     .tuple(fc.bigInt({ min: 2n ** 53n, max: 2n ** 80n }), fc.boolean())

@@ -17,7 +17,7 @@ export interface ChainGraph {
   readonly label: Int32Array
 }
 
-/** Edges that were observed, not inferred, have negative labels. */
+/** The label of an edge from a writer to its reader. Observed edges have negative labels, unlike inferred ones. */
 export const READS_FROM = -1
 export const SAME_CHAIN = -2
 /** Labels an edge whose source took effect before its target was called. */
@@ -30,11 +30,11 @@ export interface LabelledEdge {
 }
 
 /**
- * Sorts the nodes topologically. If there is a cycle, `complete` is false and `placed` marks the nodes that
- * precede every cycle. The chains advance in turn, so nodes at similar positions in their chains end up close
- * together.
+ * Sorts the nodes topologically. If there is a cycle, `complete` is false, and `placed` marks the nodes that could
+ * still be sorted. The chains (sessions) advance round-robin, so nodes at similar positions in their chains end up
+ * close together.
  *
- * Each chain's next node waits for one missing predecessor, so every edge is visited once.
+ * A blocked chain waits for one unsorted predecessor at a time and then resumes there, so every edge is visited once.
  */
 export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint8Array; complete: boolean } {
   const { chainStart, predecessorStart, predecessor } = graph

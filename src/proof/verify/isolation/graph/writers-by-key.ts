@@ -53,8 +53,8 @@ export class WritersByKey {
 }
 
 /**
- * The array index of the first of `writers[start]` to `writers[end - 1]` that is not below `bound`. It
- * gallops from `hint`, the previous result, because consecutive bounds are close.
+ * Returns the first index from `start` up to (excluding) `end` at which `writers` is at least `bound`. It uses an
+ * exponential search from `hint`, the previous call's result, because consecutive calls have similar bounds.
  */
 export function indexBelow(
   writers: Int32Array,

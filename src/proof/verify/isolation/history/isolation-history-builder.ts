@@ -196,7 +196,7 @@ class Resolution {
   readonly #transactionOf: Int32Array
   readonly #slots: Int32Array
   readonly #slotMask: number
-  /** Operations whose value other transactions also wrote to the same key, with all those transactions. */
+  /** For each write whose key and value are not unique, all transactions that wrote that value to that key. */
   readonly #duplicates = new Map<number, number[]>()
   readonly #problems: ReadProblem[] = []
   readonly #problemCounts = new Map<ReadProblemName, number>()

@@ -16,8 +16,8 @@ export type KeptOrder = 'none' | 'process' | 'realtime'
 export interface OrderedHistoryOptions extends IsolationHistoryOptions {
   readonly kept: KeptOrder
   /**
-   * Whether transactions that read from each other may share a session. Otherwise, with `none`, each has its
-   * own.
+   * Applies when `kept` is `none`. If true, a transaction can share a session with a transaction that it read from. If
+   * false (the default), each transaction gets its own session.
    */
   readonly joinsReaders?: boolean
 }
@@ -191,7 +191,7 @@ function calledBefore(sessions: readonly Span[][]): Earlier {
  */
 function overBefore(sessions: readonly Span[][]): Earlier {
   const byEnd = sessions.flat().sort((one, other) => one.end - other.end)
-  /** The latest call among the first n transactions to end. */
+  /** `latestCall[n]` is the latest call event among the first n transactions of `byEnd`. */
   const latestCall = new Float64Array(byEnd.length + 1).fill(-1)
   for (const [at, { transaction }] of byEnd.entries())
     latestCall[at + 1] = Math.max(latestCall[at]!, transaction.call)

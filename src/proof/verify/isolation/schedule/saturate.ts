@@ -55,9 +55,9 @@ export type Saturation =
 /**
  * Adds the edges that every order must respect, until a fixed point is reached:
  *
- * - `OVERWRITTEN`: a write that precedes a read of its key also precedes the write that was read.
- * - `READ_BEFORE`: a write that follows the write that was read also follows the read.
- * - `WRITE_CONFLICT`: of two transactions that may not overlap, the one that cannot be second is first.
+ * - `OVERWRITTEN`: if R reads from write A, and write B of the same key precedes R, then B precedes A.
+ * - `READ_BEFORE`: if R reads from write A, and write B of the same key follows A, then B follows R.
+ * - `WRITE_CONFLICT`: writers of a key must not overlap, so if A begins before B commits, A commits before B begins.
  *
  * Precedence is decided with vector clocks, one counter per session and node. They are rebuilt in each round,
  * so a round costs as much as a causal consistency check.

@@ -73,7 +73,10 @@ class Search {
   readonly #visited: Int32Array
   #walk = 0
   readonly #found = new IntList()
-  /** Per key: the version of the transaction that the lookahead assumes to be placed; -1 if it does not write the key. */
+  /**
+   * For each key, the version written by the transaction that the lookahead (`#isDoomed`) is testing; -1 if that
+   * transaction does not write the key.
+   */
   readonly #supposed: Int32Array
   #best = -1
   #bestFrontier: Int32Array
@@ -310,9 +313,10 @@ class Search {
   }
 
   /**
-   * A lookahead: whether appending `node` to the order now leads to a dead end. That happens if a reader of its write
-   * must follow another writer of the key, which in turn must follow that reader, or if it takes a write lock and its
-   * commit must follow a transaction that needs the same lock.
+   * Looks ahead to see whether appending `node` to the order now leads to a dead end. For a commit, that happens if
+   * another transaction would have to overwrite one of the committed values before all readers of that value have read
+   * it. For a snapshot, which takes its transaction's write locks, it happens if the transaction can commit only after
+   * another transaction that needs one of those locks.
    */
   #isDoomed(node: number): boolean {
     const { nodes, history, slots, forbidsWriteConflicts } = this.#input
@@ -392,7 +396,7 @@ class Search {
     const { nodes, history } = this.#input
     const { writeStart, writeKey } = history.arrays
     const transaction = nodes.transaction(node)
-    // The lookahead starts at readers of the key. They may write it after their reads, which is not a conflict.
+    // The first `starts` queued nodes are the key's readers. Their own writes follow their reads, so are not conflicts.
     const starts = key === -1 ? 0 : this.#found.length
     for (let at = 0; at < this.#found.length && at < this.#walkMax; at++) {
       this.#steps++

@@ -4,11 +4,11 @@ import { WriteSets } from './write-sets.ts'
 
 /**
  * Read atomic (Biswas and Enea 2019, figure 2b; Møldrup and Pavlogiannis 2025, section 3.2): a transaction sees all
- * writes of the transactions that it reads from, and of its session predecessors. So each value that it reads was
- * written by the last of these that writes the key.
+ * writes of the transactions that it reads from, and of its session predecessors. So a read must return the last write
+ * to its key among those visible transactions.
  *
- * In its session, only the last writer of the key matters. Each transaction that it reads from is examined once, by
- * iterating over the smaller of that one's write set and its own read set.
+ * Within the reader's session, only the key's last writer matters. Each transaction that was read from is examined once
+ * per reader, by iterating over the writer's write set or the reader's read set, whichever is smaller.
  */
 export function readAtomicConstraints(history: IsolationHistory): CommitConstraints {
   const { sessionStart, readStart, readKey, readWriter, writeStart, writeKey } = history.arrays

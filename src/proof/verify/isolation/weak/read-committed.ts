@@ -4,8 +4,7 @@ import { WriteSets } from './write-sets.ts'
 
 /**
  * Read committed (Biswas and Enea 2019, figure 2a; Møldrup and Pavlogiannis 2025, section 3.1): if a transaction reads
- * from `first`, and later reads a key that `first` writes from another transaction, then that one committed after
- * `first`.
+ * from A, and later reads from B a key that A also writes, then B committed after A.
  *
  * Only the first read from each transaction matters. Among the later reads of a key, only the earliest from a different
  * transaction needs an edge, because the rest are ordered transitively. The relevant keys are found by iterating over
@@ -18,8 +17,8 @@ export function readCommittedConstraints(history: IsolationHistory): CommitConst
   const firstReader = new Int32Array(history.transactions + 1).fill(-1)
   const firstRead = new Int32Array(history.transactions + 1)
   const laterReader = new Int32Array(history.keys).fill(-1)
-  // The writer of the next read of each key, and the writer of the next read after it that is from a different
-  // transaction.
+  // For each key, `nextWriter` is the transaction from which the reader next reads that key. `otherWriter` is the first
+  // different transaction from which it reads the key after that.
   const nextWriter = new Int32Array(history.keys)
   const otherWriter = new Int32Array(history.keys)
   constraints.memoryBytes = 8 * history.transactions + 12 * history.keys + writeSets.memoryBytes

@@ -24,7 +24,7 @@ function growing<Input>(write: (element: number) => Input, read: Input): History
   return operations
 }
 
-// A string for every state would take 50 bytes per pair of writes.
+// A memory limit that is linear in the writes. Storing each state as a string would take about 50 × WRITES² bytes.
 const BYTES_MAX = WRITES * 1_000
 
 test('a set that grows is decided without a string for each state', () => {

@@ -100,10 +100,10 @@ function problemAt(
 export const keyOf = ({ key }: RecordedOperation): { readonly key?: string } =>
   key === undefined ? NO_KEY : { key: keyText(key) }
 
-/** Strings are kept unchanged, so that they are recognizable in messages. */
+/** Converts a key to a string. String keys are kept unchanged, so that they are recognizable in messages. */
 export const keyText = (key: HistoryValue): string => (typeof key === 'string' ? key : valueKey(key))
 
-/** The input of a single-object model may name one of several objects. */
+/** Returns the name of the object that a call addresses: its `key`, or `''` if the history has only one object. */
 export const keysOf = ({ key }: { readonly key?: string | undefined }): readonly string[] =>
   key === undefined ? ONE_OBJECT : [key]
 

@@ -38,7 +38,8 @@ describe('each model against every order there is', () => {
         const history =
           seed % 3 === 0 ? right : disturbed(disturbed(right, random, isSameKind), random, isSameKind)
         const expected = hasOrder(asTried(history), wholeOf(model)) ? 'valid' : 'invalid'
-        // The object is implemented independently of the model, so check that the model accepts its behavior.
+        // An unmodified history comes from a correct, independently written implementation, so the model must accept
+        // it.
         if (history === right && expected !== 'valid') expect.fail(`seed ${seed}: ${JSON.stringify(history)}`)
         const verdict = verdictOf(history, model)
         if (verdict !== expected)
@@ -56,7 +57,7 @@ describe('each model against every order there is', () => {
   )
 })
 
-/** Skips the witness, which is slow to compute. */
+/** Returns only the linearizability verdict, without the counterexample, which is slow to compute. */
 function verdictOf(history: History<Any, Any>, model: Model<Any, Any, Any>): 'valid' | 'invalid' | undefined {
   const specification = specificationOf(model)
   for (const { operations, keys } of partsOf(history, specification)) {
@@ -67,7 +68,9 @@ function verdictOf(history: History<Any, Any>, model: Model<Any, Any, Any>): 'va
   return 'valid'
 }
 
-/** The model of all keys at once, so that the split by key is tested too. */
+/**
+ * Extends a single-key model to all keys, so that the reference check does not rely on splitting the history by key.
+ */
 function wholeOf(model: Model<Any, Any, Any>): Model<ReadonlyMap<string, Any>, Any, Any> {
   return {
     initial: new Map(),

@@ -18,7 +18,7 @@ import type { QueueInput, QueueOutput } from './queue-operation.ts'
 type Elements = readonly HistoryValue[]
 
 /**
- * A queue, first in first out: a dequeue takes what was enqueued first, or null when there is nothing.
+ * A FIFO queue: a dequeue returns the oldest element, or null if the queue is empty.
  *
  * ```ts
  * checkLinearizable(readHistory('queue.edn'), models.queue())

@@ -45,8 +45,8 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
       const isAnswered = outcome === 'ok'
       const call = numberOf(structuralKey(input))
       this.calls[i] = call
-      // Prefix the key of an input with its output by a space. No key of an input alone begins with one, so the two
-      // kinds of key cannot collide in `kinds`.
+      // `kinds` holds keys for inputs and keys for input-output pairs. Only a pair's key starts with a space, so the
+      // two cannot collide.
       this.answered[i] = isAnswered ? numberOf(` ${call} ${structuralKey(output)}`) : call
       if (model.observes?.(input, isAnswered ? output : undefined) === true) this.observes[i] = 1
     }

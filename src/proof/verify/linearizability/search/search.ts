@@ -40,14 +40,14 @@ export class Search {
   #bitsHash = 0
   readonly #bitHashes: Int32Array
   /**
-   * The last linearized operation, if it is one that a valid order may omit, such as one with an unknown outcome;
-   * otherwise -1. It is kept only if the next operation depends on it (see `#pendingCouldWait`).
+   * The last linearized operation if it is optional (for example, its outcome is unknown), and otherwise -1. The search
+   * continues from an optional operation only with operations that depend on it (see `#pendingCouldWait`).
    */
   #pending = -1
   #stateBeforePending = 0
   /**
-   * The next operation to try. Values from 0 up index `schedule.required`, and values from -1 down index
-   * `schedule.optional`, the operations with an unknown outcome.
+   * The next operation to try. A non-negative value is an index into `schedule.required`. The values -1, -2 … select
+   * the entries of `schedule.optional`, the operations with an unknown outcome.
    */
   #cursor: number
 
@@ -263,8 +263,8 @@ export class Search {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === REFUSED) return false
     if (without === after) return true
-    // Both operations may be omitted, so each could be postponed after the other. Allow the order with the lower index
-    // first, or both orders would be pruned.
+    // If both operations are optional, this rule would prune each of their two orders in favor of the other. Keep the
+    // order that has the lower index first.
     if (isFree && this.#pending < operation) return false
     return this.#model.step(without, this.#pending) === after
   }

@@ -21,12 +21,12 @@ export interface CompiledModel<State> {
   hash(state: State): number
   /** The operations that are statically known to precede this one in every order that `step` accepts. */
   predecessors(operation: number): readonly number[]
-  /** The keys of the partition that an operation touches, as numbers from 0; operations that share none commute. */
+  /** The keys that an operation touches, numbered from 0. Operations that share no key commute. */
   touches(operation: number): readonly number[]
   readonly keys: number
   /**
-   * The ids of the facts that must hold before the operation. A fact, such as a version or a value that is
-   * written once, never holds again once it has ended.
+   * The ids of the conditions, such as "this key has version 7", that must hold before the operation. Once such a
+   * condition becomes false, it never holds again.
    */
   needs(operation: number): readonly number[]
   /**

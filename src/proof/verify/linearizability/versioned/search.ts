@@ -59,17 +59,17 @@ export class VersionedSearch<State> implements PartSearch {
 
   #state: State
   /**
-   * The next operation to try. Values from 0 up are entries of the linked list `#next`, and values from -1 down index
-   * `#optional`, the operations with an unknown outcome.
+   * The next operation to try. A non-negative value is an entry of the linked list `#next`. The values -1, -2 … select
+   * the entries of `#optional`, the operations with an unknown outcome.
    */
   #cursor: number
   /**
-   * The last linearized operation if its outcome is unknown, and otherwise -1. It is kept only if the next operation
-   * depends on it (see `#pendingCouldWait`).
+   * The last linearized operation if its outcome is unknown, and otherwise -1. The search continues from such an
+   * operation only with operations that depend on it (see `#pendingCouldWait`).
    */
   #pending = -1
   #stateBeforePending: State
-  /** The keys that can affect the next operation to return. Computed lazily. */
+  /** The keys that can affect the earliest-returning operation that is not yet linearized. Caches `#currentReach`. */
   #reach: KeySet | undefined = undefined
   /** The keys responsible for the failure of the choices tried so far in this configuration. */
   #reason: KeySet
@@ -170,8 +170,8 @@ export class VersionedSearch<State> implements PartSearch {
     if (isOptional && changesNothing) return
     if (!changesNothing && this.#endsWhatIsNeeded(operation)) return
     if (this.#pending >= 0 && this.#pendingCouldWait(operation, isOptional, after)) return
-    // Skip the lookup of known dead ends for an operation with an unknown outcome. What may follow it also depends on
-    // the state before it, so those configurations are never memoized.
+    // Dead ends are not memoized after an operation with an unknown outcome, so skip the lookup. The choices after such
+    // an operation also depend on the previous state, which the memo does not store.
     const failed = isOptional ? undefined : this.#failed.reasonWith(operation, after)
     if (failed !== undefined) {
       this.#reason = union(this.#reason, failed)
@@ -191,8 +191,8 @@ export class VersionedSearch<State> implements PartSearch {
     this.#stateBeforePending = this.#state
     this.#pending = isOptional ? operation : -1
     this.#state = after
-    // After an operation with an unknown outcome, keep the set of relevant keys (`#reach`): the candidates to follow it
-    // are the same ones that could have been chosen instead of it.
+    // Recompute the relevant keys (`#reach`) only after an acknowledged operation. Linearizing an operation with an
+    // unknown outcome does not change which operations are candidates.
     if (!isOptional) this.#reach = undefined
     this.#reason = this.#noKeys
     this.#place(operation, isOptional)
@@ -208,8 +208,8 @@ export class VersionedSearch<State> implements PartSearch {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === undefined) return false
     if (this.#model.equal(without, after)) return true
-    // Both operations have an unknown outcome, so each could be postponed after the other. Allow the order with the
-    // lower index first, or both orders would be pruned.
+    // If both operations have an unknown outcome, this rule would prune each of their two orders in favor of the other.
+    // Keep the order that has the lower index first.
     if (isOptional && this.#pending < operation) return false
     const swapped = this.#model.step(without, this.#pending)
     return swapped !== undefined && this.#model.equal(swapped, after)
@@ -265,8 +265,9 @@ export class VersionedSearch<State> implements PartSearch {
   }
 
   /**
-   * The keys of the next operation to return, and transitively those of all operations that may precede it
-   * and share a key. All other operations commute with these, and can wait.
+   * Returns the keys that matter for the search's next choice. It starts with the keys of the remaining operation that
+   * returns first, and repeatedly adds the keys of any operation that could precede it and shares a key with the set.
+   * Operations on other keys commute with these, so the search can postpone them.
    */
   #currentReach(): KeySet {
     if (this.#reach !== undefined) return this.#reach

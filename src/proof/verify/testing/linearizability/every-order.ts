@@ -41,7 +41,7 @@ export function hasOrder<State, Input, Output>(
   return search(operations, model.initial, -1)
 }
 
-/** Converts a history to the operations that the checker accepts. */
+/** Converts a history to the input of `hasOrder`. Failed operations are dropped, and unknown ones become optional. */
 export const asTried = <Input, Output>(
   history: readonly Operation<Input, Output>[],
 ): TriedOperation<Input, Output>[] =>

@@ -65,7 +65,8 @@ const definitions = {
     scope: 'transactions',
     implies: ['monotonic-atomic-view'],
   },
-  // Read atomic, and of two transactions that write a key one sees the other (Cerone, Bernardi and Gotsman 2015).
+  // Read atomic with one more rule: if two transactions write the same key, one must see the other (Cerone, Bernardi
+  // and Gotsman 2015).
   'update-atomic': {
     title: 'update atomic',
     scope: 'transactions',

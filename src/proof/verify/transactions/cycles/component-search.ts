@@ -16,9 +16,9 @@ import type { TransactionFacts } from './transaction-facts.ts'
 const STARTS_MAX = 256
 
 /**
- * Finds cycles in one strongly connected component. Component searches decide whether a class of cycle
- * exists, such as one without anti-dependencies or with only nonadjacent ones. A breadth-first search then
- * finds a short example.
+ * Finds dependency cycles in one strongly connected component. For each class of cycle, such as those without
+ * anti-dependencies, it first tests whether one exists by computing components over the edges that the class allows. A
+ * breadth-first search then finds a short example.
  */
 export class ComponentSearch {
   readonly #graph: Subgraph
@@ -121,9 +121,9 @@ export class ComponentSearch {
   }
 
   /**
-   * Finds a shortest cycle with exactly one anti-dependency. It starts from every anti-dependency that lies on a cycle
-   * without two adjacent anti-dependencies. If the graph also has cycles with no anti-dependency (`ranks` is
-   * undefined), which are worse anomalies anyway, it tries at most `STARTS_MAX` of them.
+   * Finds a shortest cycle with exactly one anti-dependency. The candidate start edges are the anti-dependencies on
+   * cycles that have no two anti-dependencies in a row. If `ranks` is undefined, only `STARTS_MAX` candidates are
+   * tried: the graph then has a cycle with no anti-dependency, which is a worse anomaly anyway.
    */
   #shortestSingle(
     anti: number,

@@ -27,9 +27,9 @@ export function cycleOf(walk: readonly Step[], transactions: number, facts: Tran
       ? '-process'
       : ''
   const name = nameOf(edges, suffix)
-  // A read of its write proves that a transaction with an unknown outcome committed, but only in models that forbid
-  // reading uncommitted data. In weaker models it may have aborted, so a write cycle (G0) through it rules out only the
-  // models that circular information flow (G1c) does.
+  // A transaction with an unknown outcome counts as committed if its write was read. That is not certain in models that
+  // allow dirty reads, where the transaction could have aborted. So a write cycle (G0) through such a transaction rules
+  // out only the models that forbid G1c (circular information flow).
   const isCertain = !name.startsWith('G0') || !edges.some(({ from }) => facts.isUnknown(from))
   const rulesOut = new Set(modelsRuledOutBy(isCertain ? name : `G1c${suffix}`))
   for (const model of furtherRuledOut(edges, suffix, facts)) rulesOut.add(model)

@@ -34,7 +34,7 @@ export function furtherRuledOut(
   return models
 }
 
-/** The models ruled out by a transaction that wrote after another and missed one of its writes. */
+/** Returns the consistency models ruled out when a transaction B overwrites a write of A, yet misses a write of A. */
 function updatesRuledOut(
   edges: readonly CycleEdge[],
   { reasonFor }: TransactionFacts,
@@ -92,8 +92,8 @@ function isFlow(edges: readonly CycleEdge[], { operationsOf, reasonFor }: Transa
 }
 
 /**
- * Returns the models ruled out when a transaction misses a write that an earlier transaction had read, where only process
- * order or real time makes that one earlier.
+ * Returns the consistency models ruled out when a transaction A reads a write, and a later transaction B misses that
+ * write. "Later" means by client order or real time, not by a data dependency.
  */
 function missedAgain(
   edges: readonly CycleEdge[],

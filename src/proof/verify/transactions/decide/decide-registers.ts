@@ -84,11 +84,9 @@ class Decision {
   readonly #satisfied = new Set<ConsistencyModel>()
   readonly #ruledOut: ConsistencyModel[]
   #refutations: readonly Refutation[] = []
-  /**
-   * Whether the budget ran out. `#results` caches each search, so that consistency models that need the same one share
-   * it.
-   */
+  /** Whether the checker's budget ran out. */
   #isSpent = false
+  /** Caches the result of each search, because several consistency models can need the same search. */
   readonly #results = new Map<string, IsolationResult>()
 
   constructor(transactions: readonly Transaction[], options: DecideOptions, effort: Effort) {

@@ -77,8 +77,8 @@ export class GraphBuilder {
 /** Merges parallel edges. This works in place, because rows only get shorter. */
 function mergeParallel({ nodes, offsets, targets, kinds }: Graph): Graph {
   /**
-   * The index of the edge to each node in the current row. Indexes from earlier rows are lower than the row's
-   * start.
+   * For each target node, the index of the last edge written to it. An index below `row` belongs to an earlier source
+   * node, so the array never has to be cleared.
    */
   const placeOf = new Int32Array(nodes).fill(-1)
   let write = 0

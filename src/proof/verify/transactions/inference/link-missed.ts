@@ -4,8 +4,8 @@ import { isLive } from './append-status.ts'
 import type { ListObservations } from './observe-lists.ts'
 
 /**
- * When a reader later appends to the same key, it gets direct edges to the appends that it missed before its own. This
- * is the maximum number of such edges per read.
+ * The maximum number of direct edges for a read whose transaction later appends to the same key. These edges lead to
+ * the appends that lie between the read and that transaction's own append.
  */
 const DIRECT_EDGES_MAX = 256
 

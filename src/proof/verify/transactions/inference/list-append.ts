@@ -188,8 +188,9 @@ function linkUnread(
 }
 
 /**
- * Adds an edge from a reader to a transaction of which it saw one append and missed another, even if others appended in
- * between. That edge turns the fractured read into a cycle of length two.
+ * Detects fractured reads, in which a reader saw one append of a transaction but missed another. Adds a direct edge
+ * from the reader to that transaction, even if others appended in between, so that the anomaly is a cycle of length
+ * two.
  */
 function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys }: ListObservations): void {
   const firstAppend = firstOf(appends.transaction, transactions.length)
@@ -214,8 +215,8 @@ function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys
 }
 
 /**
- * For each transaction, returns the index of its first entry in `transactionOf`, a sorted list of the transaction of
- * each read or append.
+ * Returns the index of each transaction's first read or append. `transactionOf[i]` is the transaction that made read or
+ * append i, and must be sorted.
  */
 function firstOf(transactionOf: readonly number[], transactions: number): Int32Array {
   const first = new Int32Array(transactions + 1)

@@ -116,8 +116,8 @@ function previousLive(observed: ListObservations, order: KeyOrder, place: number
 }
 
 /**
- * Returns the indexes of one transaction's reads or appends. `transactions` is the sorted list of the transaction of
- * each.
+ * Returns the indexes of one transaction's reads or appends. `transactions[i]` is the transaction that made read or
+ * append i, and must be sorted.
  */
 export function numbersOf(transactions: readonly number[], transaction: number): number[] {
   let low = 0

@@ -67,7 +67,7 @@ export function observeRegisters(
   examplesMax: number,
 ): RegisterObservations {
   const observer = new RegisterObserver(transactions, initial, new Findings(examplesMax))
-  // Writes first: a value may be read by a transaction that was called before its writer.
+  // Record all writes before any read, because a transaction can read from one that was called later.
   for (const transaction of transactions) observer.observeWrites(transaction)
   for (const transaction of transactions) observer.observe(transaction)
   return observer.observations

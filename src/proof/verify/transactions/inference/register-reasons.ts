@@ -95,7 +95,9 @@ function describe({ observed }: VersionOrder, version: number) {
 interface Why {
   /** Returns the reason as a clause, given the names of both transactions. */
   explain(first: string, second: string): string
-  /** Whether the clause describes the writes of both transactions. */
+  /**
+   * Whether the text from `explain` already mentions both transactions' writes, so that the caller need not add them.
+   */
   readonly isOfWrites: boolean
 }
 

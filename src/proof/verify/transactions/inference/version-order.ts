@@ -51,8 +51,8 @@ export function addLinearizableKeys(graph: GraphBuilder, observed: RegisterObser
 }
 
 /**
- * Orders one key's versions by real time, as a transitive reduction: each access to the key gets an edge from the
- * accesses that returned before its call, except those that already precede another of them.
+ * Orders one key's versions by real time: access A precedes access B if A returned before B was called. The edge from A
+ * to B is omitted if a third access lies entirely between them, because the order then follows by transitivity.
  */
 function addRealTime(graph: GraphBuilder, observed: RegisterObservations, byCall: readonly number[]): void {
   const transactionOf = (touch: number): Transaction =>
