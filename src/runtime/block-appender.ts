@@ -41,9 +41,9 @@ export class BlockAppender {
   }
 
   /**
-   * Writes and syncs the bytes as whole blocks, or calls `fallBack` to do an ordinary write if that is not possible. A
-   * disk error is passed to `done` and is not retried. A block write may grow the file only if the data ends on a block
-   * boundary.
+   * Writes and syncs the bytes as whole blocks, padded with zeros. Calls `fallBack` to do an ordinary write if that is
+   * not possible, for example if the padding would extend past the file's size, `fileBytes`. A disk error is passed to
+   * `done` and is not retried.
    */
   write(
     offsetBytes: number,

@@ -27,8 +27,9 @@ export interface Disk {
    */
   lock(done: DiskCallback): void
   /**
-   * Opens a file for reading and writing. Without `create`, a missing file is an error. `appends` enables a faster
-   * path: the caller promises to call `writeSynced` one at a time, with only zeros after the written range.
+   * Opens a file for reading and writing. Without `create`, a missing file is an error. `appends` enables faster synced
+   * writes. With it, the caller promises that `writeSynced` calls never overlap in time, and that the file holds only
+   * zeros after the range being written.
    */
   open(
     path: string,

@@ -80,7 +80,7 @@ const start = (options: { allowFaults: boolean; httpPort?: number }) =>
         return typeof part === 'function' ? part.bind(store) : part
       },
     }),
-    // Tested with their routes.
+    // Leases and members are empty stubs here, because their routes have their own tests.
     leases: {} as ServedLeases,
     members: {} as ServedMembers,
     httpHost: '127.0.0.1',

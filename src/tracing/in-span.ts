@@ -31,7 +31,10 @@ export interface SpanDescriptor {
   readonly attributes?: Attributes
 }
 
-/** Runs `run` in a child span of the active one. It receives no span if there is no trace. */
+/**
+ * Calls `run` in a child span of the active span. Outside a trace, it starts a new trace if `isTraced` is set, and
+ * otherwise calls `run` without a span.
+ */
 export function inSpan<Result>(
   { isTraced }: Traced,
   form: SpanDescriptor,

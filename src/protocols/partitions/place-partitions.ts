@@ -18,9 +18,9 @@ export interface PartitioningOptions extends SplitRule {
 }
 
 /**
- * Creates the map of a new keyspace. Each partition goes to the nodes with the fewest partitions, and the one among
- * them that leads the fewest is its preferred leader. `maps` are all existing maps. One node computes this and stores
- * the result. IDs up to `reservedIds` are skipped.
+ * Creates the partition map of a new keyspace. Each partition goes to the nodes that hold the fewest partitions,
+ * counted over all existing `maps`. Of those nodes, the one that leads the fewest partitions becomes the preferred
+ * leader. Partition IDs up to `reservedIds` are skipped. One node computes the map and stores it.
  */
 export function placePartitions(
   wish: PartitioningOptions,
@@ -96,8 +96,8 @@ function replacementReason(
 }
 
 /**
- * The nodes that may hold partitions. Drained nodes are eligible only if the others are too few for all replicas. The
- * most recently drained come first, because they still hold their replicas.
+ * Returns the nodes that may hold partitions. Drained nodes are included only if there are too few other nodes for all
+ * replicas. In that case the most recently drained nodes are preferred, because they still hold their replicas.
  */
 function eligibleNodes(nodes: readonly NodeId[], drained: readonly NodeId[]): readonly NodeId[] {
   const others = nodes.filter((node) => !drained.includes(node))

@@ -13,8 +13,8 @@ export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?
   const left = planned.filter((found) => !due.includes(found))
   const partitions = map.partitions.flatMap((partition) => {
     const successors = due.filter((found) => parentOf(found) === partition.id)
-    // Each new partition takes its older ancestors from its parent's current entry, which may have been updated since
-    // the split was planned.
+    // Rebuild each new partition's list of ancestors from its parent's current list, which may have changed since the
+    // split was planned.
     const withAncestors = (found: Partition) => ({
       ...found,
       parents: [found.parents![0]!, ...(partition.parents ?? [])],
@@ -25,9 +25,11 @@ export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?
 }
 
 /**
- * Returns the map `wanted`, with each split of a `stored` partition turned into a planned split, so that rows are
- * copied first. If one of the planned new partitions is itself split in `wanted`, both splits are applied immediately,
- * because the second cannot wait.
+ * Returns the map `wanted`, but with its new splits only planned: the old partition from `stored` keeps serving
+ * requests while its rows are copied to the new partitions.
+ *
+ * A plan covers only one level of splitting. If `wanted` splits a partition and also one of the resulting children,
+ * both splits take effect immediately.
  */
 export function withSplitsAsPlans(stored: PartitionMap, wanted: PartitionMap): PartitionMap {
   const planned: Partition[] = []

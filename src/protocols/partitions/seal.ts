@@ -10,8 +10,9 @@ export const sealKey: Uint8Array = utf8('+sealed\0')
 export const isSealKey = (key: Uint8Array): boolean => key[0] === sealKey[0] && equalBytes(key, sealKey)
 
 /**
- * Encodes the value of the row that freezes a partition for a split: its Raft voters at that log entry. They hold all
- * its data, so the new partitions start on those nodes, whatever the partition map says by then.
+ * Encodes the value of the seal row, which freezes a partition for a split. The value lists the partition's Raft voters
+ * at the time of sealing. Those nodes hold all the data, so the new partitions start on them, even if the partition map
+ * has changed since.
  */
 export const encodeSeal = (voters: readonly NodeId[]): Uint8Array => utf8(JSON.stringify(voters))
 export const decodeSeal = (value: Uint8Array): readonly NodeId[] =>

@@ -38,7 +38,10 @@ export type PbftMessage =
   | ({ readonly type: 'propose'; readonly signature: Signature } & Proposal)
   | ({ readonly type: Phase; readonly signature: Signature } & Proposal)
   | { readonly type: 'view-change'; readonly change: ViewChange }
-  /** Sent by the primary of the new view. The quorum of view changes determines what is proposed again. */
+  /**
+   * Sent by the primary of the new view. `changes` holds the view-change messages of a quorum, which determine the
+   * values that must be proposed again.
+   */
   | { readonly type: 'new-view'; readonly view: number; readonly changes: readonly ViewChange[] }
   /** Requests the decisions from position `next` on, and any view later than `view`. */
   | { readonly type: 'ask'; readonly next: number; readonly view: number }

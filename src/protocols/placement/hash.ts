@@ -28,12 +28,13 @@ export function mix(hash: number): number {
 }
 
 /**
- * Converts a hash to an exponentially distributed time, for weighted rendezvous hashing: after division by the node's
- * weight, the shortest time wins in proportion to the weights. It is the negative logarithm of hash / 2^32, computed
- * here because the last digit of `Math.log` may differ between JavaScript engines.
+ * Converts a hash to an exponentially distributed number (a "time") for weighted rendezvous hashing. Each node's time
+ * is divided by its weight and the shortest time wins, so nodes win in proportion to their weights.
+ *
+ * The result is -ln(hash / 2^32). It avoids `Math.log`, whose last digit may differ between JavaScript engines.
  */
 export function claimTime(hash: number): number {
-  // The fraction is mantissa / 2^halvings, with a mantissa from 1 to 2.
+  // Write hash / 2^32 as mantissa / 2^(zeros + 1), with a mantissa from 1 to 2.
   const zeros = Math.clz32(hash)
   const mantissa = hash === 0 ? 1 : (hash + 0.5) / ((1 << (31 - zeros)) >>> 0)
   const t = (mantissa - 1) / (mantissa + 1)

@@ -156,7 +156,10 @@ function zonesOf(nodes: readonly PlacedNode[]): Zones {
   return { ofNode, sizes }
 }
 
-/** Returns the fewest replicas of one hash slot in any zone that still has a node without one. */
+/**
+ * Returns the lowest number of replicas that any zone holds of one hash slot. Zones in which every node already has a
+ * replica are ignored.
+ */
 function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): number {
   let fewest = Number.POSITIVE_INFINITY
   for (let zone = 0; zone < sizes.length; zone++) {
@@ -168,7 +171,7 @@ function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): 
 
 /** Each node's fair share, from 0 to 1, of the first `copies` replicas of a slot. */
 function sharesOf(nodes: readonly PlacedNode[], { ofNode, sizes }: Zones, copies: number): number[] {
-  // Every zone gets `rounds - 1` replicas of a slot before any zone gets `rounds`.
+  // A slot's replicas are dealt to the zones in rounds, one per zone and round. Count the rounds that are needed.
   let rounds = 1
   while (sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0) < copies) rounds++
   const members = sizes.map((_, zone) => nodes.flatMap((_, node) => (ofNode[node] === zone ? [node] : [])))

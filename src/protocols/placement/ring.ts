@@ -68,7 +68,10 @@ export class Ring {
     return this.#now.nodesFor(id, copies)
   }
 
-  /** Adds nodes. They take their share of IDs from all existing nodes, and no ID moves between existing nodes. */
+  /**
+   * Adds nodes. They take their share of IDs from all existing nodes. A few IDs may also move between existing nodes,
+   * to keep the load even.
+   */
   add(...nodes: readonly (string | RingNode)[]): void {
     this.update([...this.#now.nodes, ...nodes])
   }

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { agreedIndex, type EpochStart } from './epochs.ts'
 
 const first: EpochStart = { epoch: 1, index: 0, after: 0 }
-/** The replica that became the primary had only 42 of the first primary's entries. */
+/** The second primary had only 42 of the first primary's log entries when it took over. */
 const second: EpochStart = { epoch: 2, index: 42, after: 1 }
-/** No replica had the second primary's entries, so the third continued from entry 41 of the first. */
+/** The second primary's entries were all lost, and the third primary continued after entry 41 of epoch 1. */
 const third: EpochStart = { epoch: 3, index: 41, after: 1 }
 
 test('a log that is only behind agrees as far as it goes', () => {

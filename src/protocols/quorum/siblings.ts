@@ -9,8 +9,9 @@ import type { Element, MergeableState } from '../crdt/state.ts'
  */
 export const SIBLINGS_MAX = 32
 /**
- * The maximum number of version identifiers (dots) in the context that a write supplies. It is bounded because the key
- * stores them permanently, and suffices for a network partition with 32 sides.
+ * The maximum number of version identifiers (dots) in the context that a write supplies. A limit is needed because dots
+ * are stored with the key permanently. This one allows `SIBLINGS_MAX` values from each of 32 sides of a network
+ * partition.
  */
 const DOTS_MAX = 32 * SIBLINGS_MAX
 

@@ -10,8 +10,8 @@ import type { ReplicaValue } from './replica-value.ts'
 export const SLOTS_PER_GROUP = 256
 
 /**
- * The checksum of what a read would return. It is 0 for a deleted key, so a node that never had the key agrees with one
- * that has deleted it.
+ * Returns the checksum of a key and its version, for comparing replicas. It is 0 for a deleted key, so a node that
+ * never had the key agrees with one that has deleted it.
  */
 export function checksumOf(key: Uint8Array, copy: ReplicaValue | undefined): number {
   if (copy?.value === undefined) return 0

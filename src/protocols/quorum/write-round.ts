@@ -78,7 +78,10 @@ export class WriteRound {
     return again.map((node) => this.#send(node))
   }
 
-  /** Sends the write to fallback nodes (sloppy quorum), until enough nodes have acknowledged it or still may. */
+  /**
+   * Sends the write to as many fallback nodes as are needed to reach the write quorum (sloppy quorum). `expected` is
+   * the number of acknowledgements still expected from nodes that were already sent the write.
+   */
   #sendToSubstitutes(expected: number): RoundEffect[] {
     const effects: RoundEffect[] = []
     let missing = this.#plan.needed - this.#written.size - expected

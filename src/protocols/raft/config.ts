@@ -8,8 +8,8 @@ export interface RaftConfig {
   /** Sends heartbeats at multiples of their interval, so that those of many groups on a node share one message. */
   readonly alignsHeartbeats?: boolean
   /**
-   * If set, a busy leader sends entries and read confirmations at once only to a quorum, and to the other followers at
-   * this interval; see `FastQuorum`.
+   * If set, a busy leader sends entries and read confirmations immediately to just enough followers for a quorum. The
+   * other followers get them in batches at this interval; see `FastQuorum`.
    */
   readonly hedgeIntervalMs?: number
   /** Maximum data size of the entries in one append message. At least one entry is always sent. */
@@ -21,7 +21,7 @@ export interface RaftConfig {
   readonly uncommittedBytesMax: number
   /** A leader steps down if its disk has not finished a write for this long (a hung disk). */
   readonly durableProgressTimeoutMs: number
-  /** Uniform in [0, 1): seeded in simulation. */
+  /** Returns a uniform random number in [0, 1). The simulator passes a seeded generator. */
   readonly random: () => number
   /**
    * If set, an external authority assigns terms and membership (primary-backup mode), and these quorum sizes replace

@@ -60,8 +60,9 @@ export type Effect =
   /** Role, term or leader changed. */
   | { readonly type: 'role'; readonly role: Role; readonly term: Term; readonly leader: NodeId | undefined }
   /**
-   * A membership takes effect. Emitted right before the `apply` that starts with its entry at `index`, or after a
-   * snapshot was installed there. The host stores the latest membership with each batch that it applies.
+   * A new membership takes effect at log `index`. This is emitted right before the `apply` effect that starts with the
+   * membership entry, or after a snapshot was installed at `index`. The host stores the latest membership with each
+   * batch that it applies.
    */
   | { readonly type: 'membership'; readonly membership: Membership; readonly index: LogIndex }
   /** Send a `tick` no later than this time. Replaces the previous deadline. */

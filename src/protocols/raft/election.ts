@@ -162,8 +162,8 @@ export class Election {
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
       // The requester is about to be elected, so an early campaign of our own could only split the vote.
       if (granted && this.#suspicion !== undefined) this.restartTimeout()
-      // A pre-vote is not binding, so the response does not wait for the disk. A rejection carries our term: if that is
-      // higher, the requester adopts it and can campaign above it. Otherwise a former leader could wait forever.
+      // A pre-vote is not binding, so the response does not wait for the disk. A rejection carries our term, so that a
+      // requester with a lower term, such as a former leader, can catch up instead of being rejected forever.
       core.send(this.#respond(request.from, granted ? request.term : core.term, { preVote: true, granted }))
       return
     }

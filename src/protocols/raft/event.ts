@@ -8,8 +8,8 @@ export type RaftEvent =
   | { readonly type: 'tick'; readonly nowMs: number }
   | (Appointment & { readonly nowMs: number })
   /**
-   * The host knows that there is no leader: campaign now. With `again`, repeat the request to voters that have not
-   * responded, because they may not have had the group yet.
+   * The host knows that there is no leader, so campaign now. With `again`, resend the pre-vote request to voters that
+   * have not responded, because they may not have started this Raft group when it was first sent.
    */
   | { readonly type: 'campaign'; readonly nowMs: number; readonly again?: boolean }
   | { readonly type: 'message'; readonly nowMs: number; readonly message: Message }

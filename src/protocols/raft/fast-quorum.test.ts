@@ -5,7 +5,10 @@ import { ofType, Solo, sent } from './testing/solo.ts'
 const INTERVAL_MS = 5
 const command = new Uint8Array([1])
 
-/** A leader whose followers have its no-op at index 1, one request into a busy period. */
+/**
+ * Creates a leader that counts as busy because it has just handled a proposal. All followers have acknowledged its
+ * whole log.
+ */
 function busyLeader(voters = 3) {
   const solo = new Solo({ voters, config: { hedgeIntervalMs: INTERVAL_MS } })
   solo.lead()

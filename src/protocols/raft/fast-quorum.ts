@@ -41,8 +41,8 @@ export class FastQuorum {
   }
 
   /**
-   * Called for each append or read confirmation. Returns whether it is sent now only to the followers needed for a
-   * quorum, and to the others later.
+   * Called for each append or read confirmation. Returns true if only the followers needed for a quorum should get the
+   * message now, and the other followers later.
    */
   defers(): boolean {
     const { nowMs, config } = this.#core
@@ -68,8 +68,8 @@ export class FastQuorum {
   completedBy(progress: Progress): void {
     if (progress.isPreferred) return
     mark('raft/fast-quorum-changed')
-    // Move this follower to the front, and sort the others by progress. The follower that is furthest behind then
-    // drops out of the quorum that is served at once.
+    // Move this follower to the front, and sort the others by progress. The follower that is furthest behind then no
+    // longer gets its messages immediately.
     const others = this.#order.filter((peer) => peer !== progress)
     others.sort((a, b) => b.match - a.match || b.readContext - a.readContext)
     this.#order = [progress, ...others]

@@ -23,9 +23,11 @@ export interface VoteResponse extends Envelope {
   readonly preVote: boolean
   readonly granted: boolean
   /**
-   * The voter's commit index. A candidate whose log has this entry learns that it is committed. That matters when the
-   * entry removes the voter from the group: the voter then cannot lead, and its longer log also keeps it from voting
-   * for the candidate.
+   * The voter's commit index, from which a candidate learns that entries in its own log are committed.
+   *
+   * This prevents a deadlock when a committed entry removes the voter from the group. The voter can no longer lead, and
+   * refuses to vote for a candidate with a shorter log. Once the candidate learns of the removal, it no longer needs
+   * that vote.
    */
   readonly commitIndex: LogIndex
   readonly commitTerm: Term

@@ -125,8 +125,8 @@ export class Messages {
    * acknowledged may have been lost.
    */
   #retry(progress: Progress): void {
-    // Allow the next retry after half a heartbeat interval. With a full interval, only every other heartbeat response
-    // might trigger one.
+    // Allow the next retry after half a heartbeat interval. With a full interval, a heartbeat response that arrives
+    // slightly early would trigger no retry.
     progress.retryAtMs =
       this.#dependencies.core.nowMs + this.#dependencies.core.config.heartbeatIntervalMs / 2
     if (progress.state === 'snapshot') this.#dependencies.snapshotSending.retry(progress)

@@ -6,7 +6,7 @@ import { countedBytes, RaftLog } from './raft-log.ts'
 
 const kinds: readonly EntryKind[] = ['command', 'command', 'command', 'membership', 'no-op']
 
-/** Entries after `last`, as views into one larger buffer. */
+/** Creates the log entries that follow index `last`. Their data arrays are views into one larger buffer. */
 function entriesAfter(last: number, ofTerm: number, sizes: readonly number[]): Entry[] {
   const buffer = new Uint8Array(7 + sizes.reduce((sum, size) => sum + size, 0))
   let offset = 7

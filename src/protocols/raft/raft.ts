@@ -150,7 +150,7 @@ export class Raft {
     return logIndex(this.#core.persistence.durableIndex)
   }
 
-  /** The position after which the in-memory entries start. */
+  /** The position of the last compacted log entry. The in-memory entries start after it. */
   get base(): { readonly index: LogIndex; readonly term: Term } {
     return { index: logIndex(this.#core.log.baseIndex), term: this.#core.log.baseTerm }
   }
@@ -165,10 +165,7 @@ export class Raft {
     return this.#core.membership
   }
 
-  /**
-   * On a leader: whether a membership change is in progress, so that another would be rejected, or would have to leave
-   * a joint configuration first.
-   */
+  /** On a leader: whether a membership change is unfinished, which includes a joint configuration not yet left. */
   get isChangingMembership(): boolean {
     return this.#changes.isBusy || isJoint(this.#core.membership)
   }
@@ -343,8 +340,8 @@ export class Raft {
       let from = core.appliedIndex + 1
       for (let index = from; index <= to; index++) {
         if (log.at(index).kind !== 'membership') continue
-        // The membership is emitted right before the batch that starts with its entry, so a host that stores the latest
-        // membership with each batch stores the right one.
+        // Start a new batch at each membership entry, and emit the new membership right before that batch. The host
+        // stores the latest membership with each batch, so the two must match.
         if (index > from) core.emit({ type: 'apply', entries: log.slice(from, index - 1) })
         core.appliedIndex = index - 1
         this.#changes.takeEffect(log.at(index))

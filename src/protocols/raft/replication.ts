@@ -147,7 +147,7 @@ export class Replication {
         this.send(progress)
         return
       }
-      // An empty append after all that was sent: the follower rejects it if anything before is missing.
+      // Send an empty append that follows the last entry sent. The follower rejects it if any earlier entry was lost.
       this.#sendAppend(progress, [])
     }
   }

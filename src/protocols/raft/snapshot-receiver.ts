@@ -62,8 +62,8 @@ export class SnapshotReceiver {
     const { meta } = chunk
     const incoming = this.#incoming
     if (core.installing) {
-      // Ignore chunks while a snapshot is being installed. That one is acknowledged when it is done, and any other must
-      // wait.
+      // Ignore chunks while a snapshot is being installed. The installation is acknowledged when it finishes, and any
+      // other snapshot must wait until then.
       return
     }
     if (core.isEmptied) {
@@ -138,7 +138,8 @@ export class SnapshotReceiver {
     const { meta } = incoming
     this.#incoming = undefined
     core.installing = false
-    // Entries that arrived meanwhile are kept if they match the snapshot; otherwise they conflict with committed state.
+    // Keep the log, which may have grown during the installation, only if it contains the snapshot's last entry.
+    // Otherwise the log is behind the committed state or conflicts with it.
     if (core.log.termAt(meta.index) !== meta.term) {
       core.log.reset(meta.index, meta.term)
       core.persistence.wasReset()

@@ -97,7 +97,7 @@ export class SnapshotSender {
     }
     if (transfer?.meta === undefined || transfer.meta.index !== response.index) return false
     if (response.nextChunk > transfer.acknowledged) transfer.moved = true
-    // This can decrease, because a restarted follower loses the chunks it had received.
+    // The acknowledged count can decrease, because a restarted follower loses the chunks it had received.
     transfer.acknowledged = response.nextChunk
     // Skip ahead if the follower already holds more chunks, from an abandoned transfer. Resume at the last chunk that
     // it holds, because only reading a chunk shows whether another follows.

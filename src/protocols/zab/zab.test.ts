@@ -3,7 +3,10 @@ import { nodeId } from '../../foundation/ids.ts'
 import type { ZabMessage } from './message.ts'
 import { Zab } from './zab.ts'
 
-/** Node 3 has the history of epoch 1, and learns that node 1 still leads it. Returns a way to send it more messages. */
+/**
+ * Creates node 3, which has promised epoch `accepted` but still follows node 1, the leader of epoch 1. Returns a
+ * function that delivers a message to node 3.
+ */
 function followerThatPromised(accepted: number) {
   const options = { self: nodeId(3), nodes: [1, 2, 3].map(nodeId), heartbeatMs: 100, searchMs: () => 200 }
   const zab = new Zab(options, { accepted, current: 1, history: [] })

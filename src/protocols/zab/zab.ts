@@ -19,7 +19,10 @@ interface Leading {
   readonly type: 'leading'
   /** The leader's epoch number. It is 0 until a majority has offered to follow this node. */
   epoch: number
-  /** Whether a majority has promised its epoch and the initial history is chosen. Only then does it accept values. */
+  /**
+   * Whether a majority has promised this leader's epoch and the initial history is chosen. The leader accepts new
+   * values only after that.
+   */
   isEstablished: boolean
   /** Followers, and the newest epoch that each had promised. */
   readonly willing: Map<NodeId, number>

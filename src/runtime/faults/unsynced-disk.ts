@@ -35,11 +35,11 @@ type NameChange = Inode | 'directory' | null
 
 class UnsyncedDisk implements Disk {
   readonly #underlying: Disk
-  /** Unsynced name changes, in the order in which they were made. */
+  /** Unsynced changes to directory entries, by path, in the order in which they were made. */
   readonly #changes = new Map<string, NameChange>()
   /**
-   * Paths whose parent directory has been synced, but whose change cannot reach the disk until that directory's own
-   * entry is durable.
+   * Paths whose directory entry has been synced but not yet written to the underlying disk. Each waits until the
+   * creation of its parent directory is durable too.
    */
   readonly #settled = new Set<string>()
   /** Files with open handles or unsynced bytes, by the name that the program sees. */

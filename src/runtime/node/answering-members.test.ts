@@ -43,7 +43,8 @@ test('a member answers one with a lower id on the connection where it has last h
     await until(() => heard.includes(message))
     return [toOne, toTwo].map(({ carried }) => carried.filter((chunk) => chunk.includes(message)).length)
   }
-  // Until node 1 has read the response to its greeting, it sends on the other connection.
+  // Wait until node 1 sends on the connection that it dialed. Until that handshake completes, it uses the connection
+  // that node 2 dialed.
   for (let i = 0; (await echo(`try ${i}.`))[1] === 0; i++);
   expect(await echo('both ways')).toEqual([0, 2])
 
@@ -62,7 +63,7 @@ test('a member that has moved is spoken to at its new address, though its old co
   await until(() => heard.length === 1)
   await old.close()
 
-  // It cannot dial node 2, and only sends responses.
+  // Node 1 restarts at a new address. It does not know node 2's address, so it can only respond.
   const moved = await node(1)
   moved.onMessage((from, message) => void moved.send(from, message))
   two.setPeers(new Map([[1, moved.address!]]))

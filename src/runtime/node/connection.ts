@@ -5,7 +5,7 @@ import type { FrameDecoder, Framing } from './framing.ts'
 /** Payloads up to this size are copied into a shared write buffer; larger ones are written without a copy. */
 const COPY_BYTES_MAX = 4096
 const CHUNK_BYTES = 16_384
-/** Used to defer a flush with `then`, which costs much less than `process.nextTick`. */
+/** A resolved promise. Deferring a flush with its `then` costs much less than `process.nextTick`. */
 const settled = Promise.resolve()
 
 export interface ConnectionEvents {

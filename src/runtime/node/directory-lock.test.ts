@@ -87,7 +87,7 @@ describe('the lock of a directory', () => {
   ])('is refused %s when its file is read-only', async (_, locking) => {
     chmodSync(parent, 0o755)
     writeFileSync(join(directory, 'lock'), '', { mode: 0o444 })
-    // Modules are loaded as root. Then the process becomes the user `nobody`, which may not write there.
+    // Lock once as root to load the modules. Then switch to the user `nobody`, who cannot write to the lock file.
     const code = `await lock.acquire(directory); lock.release(); process.seteuid(65534); attempt(${locking})`
     expect((await elsewhere(code)).said).toMatch(
       /^read-only cannot lock .*lock: this process has no write permission \(EACCES\)/,

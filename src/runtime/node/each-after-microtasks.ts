@@ -2,7 +2,7 @@ const { nextTick } = process
 const { setImmediate: breathe } = globalThis
 const settled = Promise.resolve()
 
-/** How long the steps may block the event loop before it is allowed to run again. */
+/** How long simulation steps may run before they yield to the event loop. */
 const SLICE_MS = 50
 
 /**

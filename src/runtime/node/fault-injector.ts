@@ -41,13 +41,13 @@ export class FaultInjector {
     this.#changed()
   }
 
-  /** Drops messages from these endpoints, but not to them. Replaces the previous set, as `mute` does. */
+  /** Drops messages from these endpoints, but not to them. Replaces the endpoints of the previous call. */
   deafen(endpoints: Iterable<Endpoint>): void {
     this.#inboundBlocked = new Set(endpoints)
     this.#changed()
   }
 
-  /** Drops messages to these endpoints, but not from them. */
+  /** Drops messages to these endpoints, but not from them. Replaces the endpoints of the previous call. */
   mute(endpoints: Iterable<Endpoint>): void {
     this.#outboundBlocked = new Set(endpoints)
     this.#changed()

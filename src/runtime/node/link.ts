@@ -12,9 +12,8 @@ const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 /** The timeout for opening a connection and completing its handshake. */
 const GREETING_TIMEOUT_MS = 3_000
 /**
- * When a member dials us, our own connection to it is closed and reopened if it is older than this. A younger one is
- * kept, because it was opened for the same reason as the incoming one, and two members would otherwise make each other
- * reconnect forever.
+ * When a member dials us, we reopen our outgoing connection to that member if the connection is older than this. A
+ * newer connection is kept. Otherwise each reconnect would trigger one on the other side, forever.
  */
 const RENEW_AFTER_MS = 3_000
 

@@ -69,8 +69,8 @@ async function pair(): Promise<NetworkUnderTest> {
 }
 
 /**
- * The address of a node 2 that greets the first connection and then stops reading, so later connections get no
- * greeting.
+ * Starts a fake node 2 and returns its address. It completes the handshake of the first connection, and then stops
+ * responding on all connections.
  */
 async function silentNode(): Promise<string> {
   let isSilent = false
@@ -131,7 +131,7 @@ describe('a greeting that is refused', () => {
     const one = await node(1)
     one.onMessage(() => {})
     const twin = await node(1)
-    // A duplicate node reaches another node's address only through misconfiguration.
+    // Misconfigure the second node with ID 1, so that it dials the first one and expects node 2 there.
     twin.setPeers(new Map([[2, one.address!]]))
     await until(() => twin.problems.length > 0)
     expect(twin.problems[0]!.code).toBe('invalid')
@@ -359,7 +359,7 @@ test('a member that comes back from another machine is answered, though the conn
   const one = await node(1, { peers: new Map([[2, await silentNode()]]) })
   one.onMessage((from) => void one.send(from, utf8('heard')))
   await until(() => one.isReachable(endpoint(2)))
-  // The connection is now old enough to be renewed.
+  // Age node 1's outgoing connection, so that node 1 replaces it when node 2 dials in.
   vi.advanceTimersByTime(3_100)
 
   const two = await node(2, { peers: new Map([[1, one.address!]]) })

@@ -78,8 +78,8 @@ export class NodeNetwork implements Network {
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
   /**
-   * The incoming connection on which to reply to each member with a lower ID than ours. It is set if that member's last
-   * message arrived on it. Replying on the same connection lets TCP piggyback its ACKs on the data.
+   * The incoming connection on which to reply to each member with a lower ID than ours. A member has an entry only if
+   * its last message arrived on the connection that it dialed. Replying there lets TCP piggyback ACKs on data.
    */
   readonly #replyConnections = new Map<Endpoint, Connection>()
   /** The members whose disconnection has been reported to the `onMemberConnection` handler. */
@@ -300,12 +300,12 @@ export class NodeNetwork implements Network {
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
       check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
-      // Stop replying on the connection that the member dialed: if it has moved, that connection may be dead.
+      // Stop replying on the incoming connection, which may be dead if the member has changed its address.
       onOpen: () => this.#connectedTo(id),
       onClosedByPeer: () => this.#closedBy(id),
       onPayload: (payload) => {
-        // A member with a lower ID sends on the connection that we dialed only while its own is down. So stop replying
-        // on its connection, even if our end of it still looks open.
+        // A member with a lower ID uses our outgoing connection only while the connection that it dialed is down. So
+        // stop replying on that incoming connection, even if it still looks open here.
         if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },

@@ -26,7 +26,8 @@ export class NodeTimer implements Timer, Indexed {
   cancel(): void {
     if (!this.#all.delete(this)) return
     clearTimeout(this.#timeout)
-    // Node may retain the timeout, and with it this object, for a long time. Release the callback.
+    // Drop the callback so that it can be garbage-collected. Node may keep a cleared timeout, which references this
+    // object, for a long time.
     this.#fire = isCancelled
   }
 

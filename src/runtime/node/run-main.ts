@@ -2,8 +2,9 @@
 const UNSETTLED = 13
 
 /**
- * Runs the main function of a program. It replaces top-level `await`, which the package cannot use because it is built as CommonJS.
- * As with `await`, a rejection crashes the program, and a function that can never finish does not look like a success.
+ * Runs the main function of a program. It replaces top-level `await`, which the package cannot use because it is built
+ * as CommonJS. As with `await`, a rejection crashes the program, and the exit code is 13 if the event loop empties
+ * before `main` has finished.
  */
 export function runMain(main: () => Promise<void>): void {
   const reportUnsettled = (): void => {

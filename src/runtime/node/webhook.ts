@@ -8,7 +8,7 @@ import { warn } from './warn.ts'
 const THROTTLE_MS = 60_000
 const TIMEOUT_MS = 10_000
 const RETRY_MS = [1_000, 5_000, 25_000]
-/** The maximum length of an error in the human-readable line. */
+/** The maximum length of an error message in the webhook's human-readable `text` field. */
 const ERROR_CHARACTERS_MAX = 300
 
 interface Counted extends Trouble {
@@ -41,8 +41,8 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     setTimeout(send, THROTTLE_MS).unref()
   }
   return ({ kind, where, error }) => {
-    // Reports with the same name are merged. A cluster alert's name includes its text, because a node sends each alert
-    // only once, and merging would lose it.
+    // Pending reports with the same `name` are merged, keeping only the last error. For a cluster alert, `name`
+    // includes the error text: a node sends each alert only once, so a different alert must not replace it.
     const name = `${kind} ${where} ${kind === 'cluster' ? error : ''}`
     const count = (waiting.get(name)?.count ?? 0) + 1
     // Reinsert, so that the most recent trouble comes last.
@@ -52,7 +52,10 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
   }
 }
 
-/** The arguments for `fetch`. It rejects a URL with a password, so the credentials become a header. */
+/**
+ * Builds the arguments for `fetch`. Credentials move from the URL to a header, because `fetch` rejects a URL that
+ * contains them.
+ */
 export function requestOf(target: URL, troubles: readonly Counted[]): readonly [string, RequestInit] {
   const url = new URL(target)
   const user = Buffer.from(percentDecoded(`${url.username}:${url.password}`)).toString('base64')

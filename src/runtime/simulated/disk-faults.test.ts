@@ -51,7 +51,10 @@ function machine(seed: number, faults: Partial<DiskFaults> = {}): Machine {
 
 const filled = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value)
 
-/** The content of a file after a crash. It held synced ones, overwritten by unsynced twos. */
+/**
+ * Fills a file with the byte 1 and syncs it, overwrites it with the byte 2 without syncing, and crashes. Returns the
+ * content that survives.
+ */
 function afterCrash(seed: number, faults: Partial<DiskFaults>): Uint8Array {
   const { ask, open, runtime, process } = machine(seed, faults)
   const file = open('a')
@@ -128,7 +131,7 @@ describe('a crash', () => {
       open('here')
       ask((done) => {
         runtime.disk.syncDirectory('', done)
-        // Requested after the sync, so not covered by it.
+        // This file is created after the directory sync has started, so the sync does not make it durable.
         runtime.disk.open('late', { create: true }, () => {})
       })
       process.crash()

@@ -7,7 +7,10 @@ import { Simulation } from './simulation.ts'
 
 const COUNT = 1_000
 
-/** Sends one number per millisecond from 1 to 2, and returns them in arrival order. */
+/**
+ * Sends one numbered message per millisecond from node 1 to node 2. Returns the numbers in arrival order, and their
+ * delays.
+ */
 function transmission(faults: Partial<NetworkFaults>): { numbers: number[]; delaysMs: number[] } {
   const world = new Simulation({ seed: 5, faults: onlyFaults({ network: faults }) })
   const one = listener(world, 1)

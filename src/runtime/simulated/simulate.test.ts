@@ -59,7 +59,7 @@ describe('during a simulation', () => {
         await world.sleep(10)
       }),
     )
-    // Even if the error is caught, it ends the run at the time of the call.
+    // A forbidden call ends the simulation immediately, even if the simulated code catches the error.
     expect(thrown).toBe(failure.cause)
     expect(failure.message).toContain(`${name} was called during a simulation`)
     expect(failure.message).toContain(replacement)
@@ -203,12 +203,12 @@ describe('a world', () => {
         const startMs = runtime.clock.monotonicMs()
         for (let i = 0; i < 3; i++) {
           await wait(runtime, 10)
-          // Far more promise callbacks than events.
+          // Virtual time must not advance during a long chain of promise callbacks.
           for (let j = 0; j < 100; j++) await undefined
           times.push(Math.floor(runtime.clock.monotonicMs() - startMs))
         }
       })
-      // Another process's ticks, which must not overtake the promise callbacks.
+      // A second process fires frequent timers, which must not run before the first one's pending promise callbacks.
       world.spawn('other', (runtime) => {
         const tick = (): void => void runtime.timer(0.5, tick)
         tick()

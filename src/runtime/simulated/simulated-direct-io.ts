@@ -17,7 +17,7 @@ const SHORT_PROBABILITY = 0.01
  */
 const BUFFER_BLOCKS_MAX = 8
 
-/** The writes that a simulated file performs for its direct appends. */
+/** The write methods of a simulated file on which the `O_DIRECT` simulation is built. */
 interface DirectTarget {
   /** Writes without a sync or a callback. */
   put(offsetBytes: number, bytes: Uint8Array): void

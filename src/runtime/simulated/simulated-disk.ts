@@ -32,7 +32,7 @@ export class SimulatedDisk {
   readonly #random: SeededRandom
   readonly #directIo: SimulatedDirectIo
   readonly #names = new SimulatedNames()
-  /** Allocates the temporary copies that this disk's files keep. */
+  /** Allocates the byte copies that this disk's files keep, such as the old contents of unsynced sectors. */
   readonly slab = new ByteSlab()
   #stalledUntilUs = 0
   #holder: Incarnation | undefined

@@ -31,7 +31,10 @@ export class SimulatedFile implements DiskFile {
   readonly #direct: BlockAppender | undefined
   #isClosed = false
 
-  /** With `directIo`, synced writes are appends that may bypass the cache. */
+  /**
+   * If `directIo` is given, `writeSynced` uses simulated `O_DIRECT` appends where possible, and otherwise an ordinary
+   * write and sync. Pass it only for a file that was opened with `appends`.
+   */
   constructor(
     path: string,
     sectors: Sectors,

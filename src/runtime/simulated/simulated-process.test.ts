@@ -21,7 +21,7 @@ describe('a crash', () => {
       runtime.soon(() => happened.push('soon'))
       other.runtime.network.send(endpoint(1), utf8('in flight'))
     })
-    // The start itself is the first event.
+    // The process starts asynchronously, so run the simulation until its main function has been called.
     world.runUntil(() => dead !== undefined, { withinMs: 1 })
     node.crash()
     expect(node.isRunning).toBe(false)

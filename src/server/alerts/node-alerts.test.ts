@@ -8,7 +8,10 @@ const leading = { state: 'leader', leader_id: 1, unreachable: [], copies_differ:
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
 afterEach(() => void vi.useRealTimers())
 
-/** Returns a function that collects the alerts that a node sends when a status lasts for a number of seconds. */
+/**
+ * Sets up a node's alerting. The returned function holds the node in a given status for a number of seconds, and
+ * returns the alerts that were sent.
+ */
 function nodeOn({ store }: Dure) {
   let status: Omit<WatchedStatus, 'applied_index'> = leading
   let nowMs = 0

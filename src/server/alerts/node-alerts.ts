@@ -5,11 +5,9 @@ import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
 const POLL_MS = 5_000
-/** A condition must last this long before it is reported, which excludes elections and restarts. */
+/** A problem must last this long before it is reported, so that elections and restarts cause no alerts. */
 const DURATION_MS_MIN = 15_000
-/**
- * After counting dead letters, the next count waits this many times as long as the last one took, to limit the load.
- */
+/** The pause between two counts of dead letters, as a multiple of the last count's duration. It limits the load. */
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 60_000
 /**

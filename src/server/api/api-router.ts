@@ -24,8 +24,8 @@ export interface ApiHost {
 }
 
 /**
- * The maximum number of concurrent long polls per router, and so per user on a node. Each holds a connection and a
- * watch or a timer.
+ * The maximum number of concurrent long polls per router. A node has one router for each user. Each long poll holds a
+ * connection, and a watch or a timer.
  */
 export const LONG_POLLS_MAX = 512
 

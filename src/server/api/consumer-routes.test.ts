@@ -11,7 +11,7 @@ async function setUp() {
   const topic = dure.topic<number>('orders')
   const receive = async (body: object = {}, init?: RequestInit) => {
     const response = call(`${GROUP}/receive`, { wait_ms: 1_000, limit: 100, ...body }, init)
-    // The request reaches its handler in real time.
+    // Let the request reach its handler, which takes a real event-loop iteration, before advancing virtual time.
     await new Promise(setImmediate)
     await dure.advance(1_000)
     return { response }

@@ -11,8 +11,8 @@ export interface Operation {
 }
 
 /**
- * Describes a request for authorization. Its query parameters can be included safely: routes refuse unknown ones, so a
- * caller cannot add one to mislead authorization.
+ * Builds the description of a request that the authorization check receives. Including the query parameters is safe:
+ * routes refuse unknown ones, so a caller cannot add one to mislead the check.
  */
 export const operationOf = (id: string, access: Access, c: Context): Operation => ({
   id,

@@ -16,10 +16,7 @@ const PAGE_QUEUES_MAX = 100
 /** The maximum length of a schedule id. It repeats the limit in `queue.schedules`, for the OpenAPI document. */
 const ID_CHARACTERS_MAX = 100
 const RUNS_SHOWN = 10
-/**
- * The latest time that a `Date` can represent. A declared schedule without a further occurrence has a due
- * time beyond it.
- */
+/** The latest time that a `Date` can represent. A schedule that will never run again has a due time later than this. */
 const DATE_MS_MAX = 8.64e15
 
 const scheduleParams = queueParams.extend({ id: identifier('The id of the schedule.', ID_CHARACTERS_MAX) })

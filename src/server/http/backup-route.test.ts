@@ -20,7 +20,7 @@ const membership = {
   autoLeave: false,
 }
 
-/** Yields chunks of one row each. If an error is given, it replaces the last chunk. */
+/** A fake backup source that yields one row per chunk. If given an error, it fails in place of the last chunk. */
 class ScriptedSource implements BackupSource {
   readonly header = {
     clusterId: 'c',

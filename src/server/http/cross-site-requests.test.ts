@@ -67,7 +67,7 @@ test.for([
   for (const path of ['/v1/backup', '/v1/keys/a', '/v1/range', '/status', '/metrics', '/nowhere']) {
     expect(await ask('GET', path, { host })).toEqual(refused('--http-allowed-hosts'))
   }
-  // Its own origin, as the browser sees it.
+  // After DNS rebinding, the browser treats the other site's request to the node as same-origin.
   const own = { host, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' }
   expect(await ask('POST', '/v1/members/2/promote?force=true', own)).toEqual(refused('evil|notlocalhost'))
   expect([promoted, backups]).toEqual([[], 0])
@@ -122,7 +122,7 @@ test.for([
 test('a page of the node itself may ask for everything', async () => {
   const own = { host: 'localhost:{port}', origin: 'http://localhost:{port}', 'sec-fetch-site': 'same-origin' }
   expect(await ask('POST', '/v1/members/2/promote', own)).toMatchObject({ status: 200 })
-  // Behind a TLS-terminating proxy that forwards the Host header.
+  // These are the headers that arrive through a TLS-terminating proxy that forwards `Host`.
   const proxied = { host: 'db.internal', origin: 'https://db.internal' }
   expect(await ask('POST', '/v1/members/3/promote', proxied)).toMatchObject({ status: 200 })
   expect(promoted).toEqual([2, 3])

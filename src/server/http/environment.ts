@@ -87,7 +87,7 @@ export interface RouteDependencies {
   readonly isKnown?: () => boolean
   /** Whether the user has the viewer role. Absent for callers with full access. */
   readonly isViewer?: () => boolean
-  /** Receives and stores spans. It is shared by all users, because one trace can cross the applications of several. */
+  /** Receives and stores spans. All users share it, because one trace can include spans from several users. */
   readonly traces: TraceIntake
   readonly log: Log
   /** The certificate for this node's requests to other members. */

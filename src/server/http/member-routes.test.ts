@@ -6,7 +6,7 @@ import type { RouteDependencies, ServedMembers } from './environment.ts'
 
 let calls: unknown[]
 
-/** Records its calls, and refuses to remove node 3. */
+/** A fake membership service that records its calls, and refuses to remove node 3. */
 const members: ServedMembers = {
   keyspace: () => Promise.reject(new Error('no keyspace is asked for')),
   add: async (...call) => void calls.push(['add', ...call]),

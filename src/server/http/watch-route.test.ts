@@ -35,7 +35,7 @@ afterEach(async () => {
   await server.close({ timeoutMs: 0 })
 })
 
-/** The machine may be busy. */
+/** Polling options with a long timeout, because the test machine may be busy. */
 const patient = { timeout: 15_000, interval: 20 }
 
 interface ServerSentEvent {

@@ -32,7 +32,7 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
     announce({ event: 'failed', code, message })
     if (given?.webhook !== undefined)
       sendFatalAlert(given.webhook, clusterTrouble(given, `it stops: ${message}`))
-    // A failed or full disk is not a bug, so it gets exit code 3.
+    // Exit with code 70 for a bug, and with code 3 for other causes, such as a failed or full disk.
     process.exit(code === 'internal' ? 70 : 3)
   }
   try {

@@ -72,8 +72,8 @@ export async function runNode(
       peers: new Map([...members].filter(([node]) => node !== self)),
       onProblem: (error) => {
         log.warn('network', { error })
-        // Only a member that has applied this node's removal sends the `removed` error. The node keeps running until
-        // then, because its vote may still be needed.
+        // A peer sends the `removed` error only after it has applied this node's removal from the cluster. This node
+        // keeps running until it gets that error, because its vote may still be needed.
         if (error.code === 'removed') removal.tell(error.message)
       },
     },
@@ -185,7 +185,8 @@ const errorIn = (refusal: ErrorResponse | undefined): DureError | undefined => r
 
 /**
  * Counts an HTTP connection against the user's connection limit until it closes, and returns an error if the limit is
- * exceeded. The connection can stay open when the user is changed, because each request is authorized separately.
+ * exceeded. A change to the user's account need not close the connection, because each request is authorized
+ * separately.
  */
 function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorResponse | undefined {
   if (authorizer.holds(caller, socket)) return undefined

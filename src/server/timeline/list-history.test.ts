@@ -37,7 +37,7 @@ test('a list that needs too much reading is left out, and the others are kept', 
   expect(await missing()).toEqual([])
   for (let i = 0; i < 90; i++) await queue.add('x'.repeat(100_000))
   expect(await missing()).toEqual([])
-  // Counting needs no job data, but a store may ignore that hint.
+  // Simulate a store that ignores the `valueBytesMax` hint, so that counting jobs also reads all their data.
   const range = store.range.bind(store)
   store.range = (keys, options) => range(keys, { ...options, valueBytesMax: undefined })
   expect(await missing()).toEqual([['queues', null]])

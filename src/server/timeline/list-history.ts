@@ -46,8 +46,8 @@ export class ListHistory {
   }
 
   /**
-   * Returns the list snapshots after `fromMs`, up to `toMs`. Another history that has all earlier ones catches up by
-   * adding these.
+   * Returns the list snapshots taken after `fromMs`, up to `toMs`. They hold only the lists that changed, so the
+   * receiver needs the earlier snapshots too.
    */
   between(fromMs: number, toMs: number): ListReading[] {
     return this.#readings.filter(({ at_ms }) => fromMs < at_ms && at_ms <= toMs)

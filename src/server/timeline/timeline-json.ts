@@ -6,9 +6,9 @@ export interface StateChange {
   readonly state: 'leader' | 'candidate' | 'follower'
   readonly term: number
   readonly leader_id: number | null
-  /** The node that it voted for in this term. */
+  /** The candidate that this node voted for in this term. */
   readonly voted_for: number | null
-  /** Members to which it has no connection, or that fault injection blocks. */
+  /** The members to which this node has no connection, or that fault injection blocks. */
   readonly unreachable: readonly number[]
 }
 
@@ -18,7 +18,7 @@ export interface SecondStatistics {
   readonly at_ms: number
   /** Client reads and writes that this node completed. */
   readonly requests: number
-  /** The number of those requests that failed. */
+  /** The number of client reads and writes that failed. */
   readonly failed: number
   /** Median request latency, or 0 if there were no requests. */
   readonly p50_ms: number

@@ -143,7 +143,7 @@ test('a backlog that is too large for one scan does not hide the queues behind i
   for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
   await dure.queue('mails').add('a job')
   expect(await readQueueStatistics(store)).toMatchObject([{ waiting: 12 }, { waiting: 1 }])
-  // Counting needs no job data, but a store may ignore that hint.
+  // Simulate a store that ignores the `valueBytesMax` hint, so that counting jobs also reads all their data.
   const range = store.range.bind(store)
   store.range = (keys, options) => range(keys, { ...options, valueBytesMax: undefined })
   expect(await readQueueStatistics(store)).toMatchObject([

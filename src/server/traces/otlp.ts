@@ -13,13 +13,13 @@ export interface CollectedSpan {
   readonly tookMs: number
   /** The error message, or undefined if the span succeeded. */
   readonly error: string | undefined
-  /** Attributes that distinguish it from other spans with the same name, such as ids and lock names. */
+  /** Attributes that distinguish this span from others with the same name, such as ids and lock names. */
   readonly details: Readonly<Record<string, string>>
   /** The original span, retained while it may still have to be exported. */
   sent?: SentSpan | undefined
   /**
-   * Whether the span was exported before its parent arrived. It may then have to be exported again with its caller's
-   * service.
+   * Whether the span was exported before its parent span arrived. Zipkin needs the calling service's name, so the span
+   * may have to be exported again when the parent arrives.
    */
   awaitsParent?: boolean
 }

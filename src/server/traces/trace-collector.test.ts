@@ -85,7 +85,7 @@ test('the sentence names the deepest failure, or else the part that took longer 
     const trace = traces.get(hex(id, 32))!
     return diagnose(trace, usualTimes([trace], traces.values())).text
   }
-  // Most of the time went elsewhere, as it always does.
+  // The root span's own 300 ms are longer but typical, so the finding names the unusually slow call to `stock`.
   expect(finding(1)).toBe('orders → stock, GET /: 250 of 550 ms, usually 9')
   expect(finding(10)).toBe('orders → stock, GET / failed: sold out')
 })

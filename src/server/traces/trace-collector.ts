@@ -38,12 +38,12 @@ class TraceBuffer {
     this.#onEvicted = onEvicted
   }
 
-  /** `count` is the number of spans that are new to this buffer. */
+  /** Adds or updates a trace. `count` is the number of its spans that are new to this buffer. */
   add(id: string, spans: Spans, count: number): void {
     this.traces.set(id, spans)
     this.#spans += count
     if (this.#spans <= this.#spansMax) return
-    // Evict many at once, because a Map is slow to find its first entry after the entries before it were deleted.
+    // Evict many traces at once, because a Map is slow to find its first entry after earlier entries were deleted.
     for (const [oldest, trace] of this.traces) {
       if (this.#spans <= this.#spansMax * LEFT) break
       this.remove(oldest)

@@ -121,7 +121,10 @@ test('spans that cannot be written are counted as lost, and later ones are passe
   expect([passingOn.dropped, passingOn.passedOn]).toEqual([1, 1])
 })
 
-/** An exporter with one span per digit of `ids`, on a virtual clock. Its collector gives these responses, then 200. */
+/**
+ * Creates an exporter on a virtual clock, and queues one span for each digit of `ids`. A fake collector answers with
+ * `responses` in order, and then with status 200.
+ */
 function exporting(ids: string, ...responses: Response[]) {
   vi.useFakeTimers({ now: 0 })
   const sentAtMs: number[] = []

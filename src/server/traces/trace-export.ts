@@ -51,7 +51,10 @@ export class TraceExport {
     return checksum(utf8(traceId)) < this.#share * HASHES
   }
 
-  /** Whether a span must be exported again once its caller is known. Zipkin merges spans with the same id. */
+  /**
+   * Whether a span must be exported again once the calling service is known. This applies only to Zipkin, which merges
+   * the two exports because they have the same span id.
+   */
   needsCaller(span: SentSpan): boolean {
     return ZIPKIN.test(this.#url.pathname) && isLinkedByCaller(span)
   }

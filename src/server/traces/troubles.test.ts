@@ -3,11 +3,11 @@ import { diagnose, errorSpan } from './findings.ts'
 import type { CollectedSpan } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 
-// Mistakes that other trace collectors have made, where no neighboring test covers them.
+// These tests check for bugs known from other trace collectors that the other tests in this folder do not cover.
 
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
 
-/** The first span of a trace is the parent of the others. */
+/** Builds a span. In each trace, span 1 is the parent of all other spans. */
 const span = (trace: number, id: number, rest: Partial<CollectedSpan> = {}) => ({
   span: {
     ...{ traceId: hex(trace, 32), spanId: hex(id, 16), parentId: id === 1 ? undefined : hex(1, 16) },
@@ -21,7 +21,7 @@ test('a part that ends long after its request belongs to it, and its failure cou
   collector.add([span(1, 2), span(1, 1)])
   collector.add(Array.from({ length: 1_000 }, (_, i) => span(i + 2, 1)))
   collector.add([span(1, 3, { startMs: 10, tookMs: 5_000, error: 'no printer' })])
-  // It is now in the notable buffer, so heavy traffic does not evict it.
+  // The error moved trace 1 to the buffer for failed and slow traces, so heavy traffic must not evict it.
   collector.add(Array.from({ length: 16_000 }, (_, i) => span(i + 10_000, 1)))
   const trace = new Map(collector.traces).get(hex(1, 32))!
   expect([trace.size, errorSpan(trace)?.error]).toEqual([3, 'no printer'])

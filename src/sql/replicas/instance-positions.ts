@@ -9,13 +9,13 @@ const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/
 
 /**
  * Tracks one read-your-writes session's log position on each of several primaries that have the same system identifier.
- * Another such primary may be a clone with its own writes, or may have taken over after a failover. So a write on one
- * marks the positions on all others as outdated, until each is queried again.
+ * Two such primaries may be independent clones, or one may have replaced the other in a failover. To be safe in both
+ * cases, a write on one primary marks the positions on the others as outdated, until each is queried again.
  */
 export class InstancePositions {
   /**
-   * The highest known log position on each primary. An outdated one is kept as a lower bound, because a primary may
-   * later report a position that precedes an asynchronous commit.
+   * The session's highest known log position on each primary. An outdated position is kept as a lower bound: after an
+   * asynchronous commit, the primary may report a position that does not include that commit yet.
    */
   readonly #highest = new Map<string, Position>()
   readonly #current = new Set<string>()

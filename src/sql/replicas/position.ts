@@ -17,7 +17,7 @@ export const isLater = (one: Position, other: Position): boolean =>
 
 export const formatPosition = ({ epoch, at }: Position): string => `${epoch.toString(36)}.${at.toString(36)}`
 
-/** Both numbers are in base 36. */
+/** Parses a log position from its epoch and offset, both in base 36. */
 export const parsePosition = (epoch: string, at: string): Position => ({
   epoch: Number.parseInt(epoch, 36),
   at: [...at].reduce((sum, digit) => sum * 36n + BigInt(Number.parseInt(digit, 36)), 0n),

@@ -70,8 +70,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /**
-   * Error classification. `isBroken`: the connection is unusable. `isFinal`: the error is the read's result on any
-   * server. `isPermanent`: retrying cannot help.
+   * These three methods classify errors. `isBroken`: the connection is unusable. `isFinal`: the read must fail instead
+   * of being retried on another server. `isPermanent`: retrying cannot help, as with a wrong password.
    */
   protected abstract isBroken(error: unknown): boolean
   protected abstract isFinal(error: unknown): boolean
@@ -196,7 +196,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.#currentStatus()
   }
 
-  /** Idempotent, because several pools share these servers. */
+  /** Closes the connections to all servers. It is idempotent, because several pools share these servers. */
   close(): Promise<void> {
     this.#closing ??= Promise.all(this.all.map((server) => server.close())).then(() => undefined)
     return this.#closing

@@ -37,9 +37,9 @@ export class SpeculativeReads {
   }
 
   /**
-   * Returns the result of a pipelined read if the replica had replayed log position `needed` before it ran. Otherwise
-   * returns `again` (repeat the read), or `too-old` if the replica did not catch up in time; the connection is then
-   * still busy.
+   * Returns the result of a pipelined read if the replica had replayed log position `needed` before the read ran.
+   * Returns `again` if the read must be repeated. Returns `too-old` if the replica neither responded nor caught up
+   * within `waitMs`; the read then still occupies its connection.
    */
   async validate<Result>(
     reading: Promise<SpeculativeResult<Result>>,

@@ -13,7 +13,7 @@ test('after a write on a clone the other one is asked once, and then both positi
   session.recordWrite('shop', at(5), 'b')
   expect(positions(session)).toEqual([ONLY_THE_PRIMARY, at(5)])
   session = carried(session)
-  // The commit at 900 was asynchronous.
+  // The primary reports position 890, because its asynchronous commit at 900 has not been flushed yet.
   session.recordRead('shop', at(890), 'a')
   expect(session.isChanged).toBe(true)
   expect(positions(session)).toEqual([at(900), at(5)])

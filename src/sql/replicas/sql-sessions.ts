@@ -58,8 +58,9 @@ export class SqlSession {
   }
 
   /**
-   * Records the log position at which the primary served a read. A position from another epoch (another primary's term)
-   * replaces the known one. If that epoch has ended, the primary serves the next read.
+   * Records the log position at which the primary served a read. A position from a different epoch (one primary's term)
+   * always replaces the recorded position. That is safe even for an old epoch, which only sends the session's next read
+   * to the primary.
    */
   recordRead(system: string, position: Position, instance?: string): void {
     if (instance !== undefined) {

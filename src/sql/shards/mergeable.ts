@@ -61,7 +61,7 @@ function sortKeysOf(orderBy: string | undefined): readonly SortKey[] {
     })
 }
 
-/** Names in `group by` that seem to mean a computed or renamed column of the result. */
+/** The names in `group by` that appear to be aliases from the select list rather than table columns. */
 export interface GroupAliases {
   readonly aliases: Words
   /** The tokens of the `with` and `from` clauses. */
@@ -75,7 +75,7 @@ export interface MergePlan {
   readonly keys: readonly SortKey[]
   /** The columns that the statement compares bytewise. */
   readonly binary: ReadonlySet<string>
-  /** The expression of its `limit` clause. */
+  /** The expression in the statement's `limit` clause. */
   readonly cut: Words | undefined
   readonly grouped: GroupAliases | undefined
   /**
@@ -161,8 +161,8 @@ function checkSource(
   const ways = Object.values(combine ?? {})
   const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
   if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
-  // Allow the duplicates if they cannot change the result. They affect neither `distinct` nor a minimum or maximum,
-  // provided that they are the same on every shard.
+  // Every shard will return its own copy of some rows. Allow that for `distinct`, `min` and `max`, which duplicates do
+  // not affect, provided that the rows are the same on every shard.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
   refuseMerge(

@@ -57,7 +57,8 @@ export interface StoredMap {
 }
 
 /**
- * Assigns slots to shards by consistent hashing. A new shard takes its share from all others, and no other slots move.
+ * Assigns hash slots to shards by consistent hashing. A new shard takes its share from all others, and few other slots
+ * move.
  */
 function placeSlots(shards: readonly string[]): readonly string[] {
   const placed = ring(shards)

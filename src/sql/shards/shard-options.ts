@@ -1,4 +1,4 @@
-// Kept apart from the code that uses pg, so that these types do not require pg's types.
+// These option types have their own file so that importing them does not require the types of `pg`.
 
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'

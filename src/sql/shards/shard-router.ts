@@ -99,8 +99,7 @@ export class ShardRouter {
       },
       refresh: async () => {
         const nowMs = performance.now()
-        // Start a new deadline for waiting on moving rows if the last map reload was long ago, because the earlier wait
-        // must then have succeeded.
+        // If the shard map was last reloaded long ago, this is a new wait for moving rows, so it gets a new deadline.
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
@@ -179,8 +178,9 @@ export class ShardRouter {
   }
 
   /**
-   * Reads the shard map from the store, and rebuilds it from the shards' own records if it is missing or older than
-   * those. A concurrent move changes the stored map first, so the compare-and-set that replaces it then fails.
+   * Reads the shard map from the store. If the map is missing or older than the shards' own records, rebuilds it from
+   * those records and stores it with compare-and-set. This cannot overwrite a concurrent move of rows, because a move
+   * changes the stored map before it changes any shard.
    *
    * With `isExclusive`, the caller holds the rebalance lock and no move is in flight, so the stored map is corrected
    * whenever it differs from the shards' records.
@@ -219,8 +219,9 @@ export class ShardRouter {
   async #resolve(tables: ShardTables): Promise<StoredMap> {
     const { map } = await this.#use(await this.#discover({ isExclusive: false }))
     const version = map.version + 1
-    // Recover the recorded move, except in two cases. The target shard may no longer be configured, which is possible
-    // if it owns no slots. Or the shards are already past this move, and their staging rows belong to a later one.
+    // Recover the move that the shard map records. Skip it if the target shard is no longer configured, which is
+    // possible if that shard owns no slots. Also skip it if the shards have a newer version, because their staging rows
+    // then belong to a later move.
     if (
       map.move !== undefined &&
       this.#dialect.shards.includes(map.move.to) &&

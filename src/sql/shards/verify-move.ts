@@ -59,7 +59,8 @@ export function checkStagedTables(staged: readonly string[], sharded: readonly {
 }
 
 /**
- * Explains a constraint or data type error, which the same rows would cause again. Other errors are returned unchanged.
+ * Converts a constraint or data type error from inserting moved rows to an `invalid` error with advice, because a retry
+ * would fail in the same way. Other errors are returned unchanged.
  */
 export function explainRejection(error: unknown, sqlState: unknown, table: string, shard: string): unknown {
   if (!/^2[23]/.test(String(sqlState))) return error

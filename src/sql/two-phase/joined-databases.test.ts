@@ -177,7 +177,7 @@ test('a coordinator that has been fenced off cannot write a decision', () =>
     first.dure.store.commit = async (transaction, options) => {
       const row = transaction.comparisons?.find(({ key }) => Buffer.from(key).includes('at-work'))
       if (row === undefined) return commit(transaction, options)
-      // Simulates the expiry of the lease after this process could not reach the store.
+      // Delete the coordinator's row, as if its lease had expired while it could not reach the store.
       await second.dure.store.delete(row.key)
       await sleep(6_000)
       expect([shop.prepared.size, bank.prepared.size]).toEqual([0, 0])
@@ -207,7 +207,7 @@ test.for(['is suspended together with its clock', 'runs and gets no response'])(
         await eventually(async () => shop.committed, ['paid'])
         await both[Symbol.asyncDispose]()
         if (how.startsWith('runs')) await sleep(DONE_TTL_MS + 10_000)
-        // The lease and the decision row have expired, and the process has not noticed.
+        // Simulate that the coordinator's lease and the decision row expire without the coordinator noticing.
         else for (const { key } of comparisons) await store.delete(key)
         throw timeoutError('unknown')
       }

@@ -261,9 +261,11 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /**
    * Finds out whether the transaction committed, after the write of its commit decision ended with an unknown outcome.
-   * That write can still succeed until the decision row changes. A missing row can also mean that recovery has
-   * committed the transaction and the row has expired. That is ruled out only if the coordinator's leased row still
-   * exists and the decision is recent by the clock of this process.
+   * If no decision is stored, this writes an abort, so that the earlier write cannot succeed later.
+   *
+   * The decision row is also missing if recovery has committed the transaction and the row has since expired. So the
+   * result is `abort` only if the coordinator's leased row still exists and too little time has passed since `sentAtMs`
+   * for such an expiry. Otherwise it is `unknown`.
    */
   async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context

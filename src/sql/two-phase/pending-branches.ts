@@ -17,9 +17,9 @@ import {
 } from './decision-rows.ts'
 
 /**
- * How long the decision row of a finished transaction is kept. A coordinator that does not know whether its decision
- * was written treats a missing row as an abort for only half this time, so it never mistakes an expired row for an
- * abort.
+ * How long the decision row of a finished transaction is kept. A coordinator that is unsure whether its decision was
+ * written treats a missing row as an abort, but only within half this time after the write. It therefore never mistakes
+ * an expired commit decision for an abort.
  */
 export const DONE_TTL_MS = 60 * 60_000
 const CONCURRENCY = 16
@@ -171,8 +171,8 @@ async function findAbandoned(
   const abandoned: string[] = []
   while (ids.length > 0)
     abandoned.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
-  // Keep only the transactions that are still prepared, because a decision row is also missing if its transaction has
-  // just finished.
+  // Check again which transactions are prepared. One that has just finished has no decision row either, and would
+  // otherwise look abandoned.
   const stillPrepared = new Set(abandoned.length === 0 ? [] : await prepared())
   return abandoned.filter((id) => stillPrepared.has(branchId(id, database)))
 }

@@ -1,9 +1,9 @@
 import type { Attributes } from '@opentelemetry/api'
 
-// OTLP JSON is built by string concatenation, because a tree of objects for `JSON.stringify` would cost more than the
-// span.
+// OTLP JSON is built by string concatenation, because building objects for `JSON.stringify` would take longer than
+// recording the span.
 
-/** The limit for the attributes, the events and the links of a span, and for the items of a list. */
+/** The maximum number of attributes, of events and of links per span, and of items in an array attribute. */
 export const COUNT_MAX = 128
 const CHARACTERS_MAX = 4_096
 

@@ -5,7 +5,10 @@ import { registerTracer } from './register-tracer.ts'
 
 const neverLate = { timer: () => ({ cancel() {} }) }
 
-/** A process whose time is virtual, and whose requests take five seconds to fail while `isSilent`. */
+/**
+ * Registers a tracer in a fake process with a virtual clock. While `isSilent` is set, each export request fails after
+ * five seconds.
+ */
 function startProcess() {
   const process = { nowMs: 0, isSilent: true, bodies: [] as string[], tick: () => {} }
   const sender = registerTracer(

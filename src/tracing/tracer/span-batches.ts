@@ -10,8 +10,8 @@ const BATCH_SPANS = 512
 const BATCH_CHARACTERS = 1 << 20
 const WAITING_MAX = 10_000
 /**
- * The pause after a request has failed. A request in flight keeps the process alive, so without a pause the process
- * might never exit.
+ * The pause after a failed export request. A request in flight keeps the process alive, so back-to-back retries could
+ * keep it from ever exiting.
  */
 const PAUSE_MS = 500
 /** OTLP allows a retry after these statuses. */

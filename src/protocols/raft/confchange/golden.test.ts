@@ -36,7 +36,10 @@ describe.skipIf(files === undefined)(
 
 class Conversation {
   #membership: Membership = membershipOf([])
-  /** Increases with every command, so a member's `next` shows when its progress was created. */
+  /**
+   * A fake last log index that increases with every test command. A member's `next` index in the output therefore shows
+   * which command added the member.
+   */
   #lastIndex = 0
   readonly #tracker = new Tracker(
     nodeId(0),

@@ -9,7 +9,7 @@ test('a heartbeat that overtakes an append commits only what the follower is kno
   solo.acknowledge(2, 1)
   expect(solo.raft.commitIndex).toBe(1)
   const heartbeats = sent(solo.tick(50), 'heartbeat')
-  // Node 3 has acknowledged nothing, so its entry at that index may differ from the committed one.
+  // Node 3 must be sent commit index 0: it has acknowledged nothing, so its entry 1 may differ from the committed one.
   expect(heartbeats.map(({ to, commitIndex }) => [to, commitIndex])).toEqual([
     [2, 1],
     [3, 0],

@@ -27,17 +27,18 @@ test('figure 8 played out: an old entry on a majority may still be replaced, so 
   }
   const entries = (message: Message) => (message.type === 'append-request' ? message.entries : [])
   cluster.elect(1)
-  // (a) 1 leads in term 1 and replicates an entry only to 2.
+  // Figure 8 (a): node 1 leads in term 1 and replicates an entry only to node 2.
   cluster.propose(1, utf8('old'))
   cluster.settle((message) => entries(message).length > 0 && message.to !== 2)
   cluster.crash(1)
-  // (b) 5 leads in a later term and writes an entry only for itself.
+  // Figure 8 (b): node 5 leads in a later term and appends an entry that reaches no other node.
   stand(5, (message) => entries(message).length > 0)
   const five = cluster.node(5).raft
   expect(five.termAt(logIndex(2))).toBe(five.term)
   cluster.crash(5)
   cluster.network.length = 0
-  // (c) 1 leads again. The old entry reaches a majority, but its own no-op reaches no other node.
+  // Figure 8 (c): node 1 leads again. Its entry from term 1 reaches a majority, but the no-op of its new term reaches
+  // no other node.
   cluster.restart(1)
   stand(
     1,
@@ -47,7 +48,7 @@ test('figure 8 played out: an old entry on a majority may still be replaced, so 
   expect(cluster.node(1).raft.commitIndex).toBe(1)
   cluster.crash(1)
   cluster.network.length = 0
-  // (d) 5 may win with its later term, and replaces the entry everywhere.
+  // Figure 8 (d): node 5 wins because its last entry has a later term, and overwrites node 1's entry on every node.
   cluster.restart(5)
   stand(5, () => false)
   cluster.restart(1)

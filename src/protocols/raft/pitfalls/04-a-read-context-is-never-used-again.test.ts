@@ -53,7 +53,8 @@ test('a leader that was paused and replaced meanwhile does not answer a read', (
   const cluster = new Cluster()
   cluster.elect(1)
   const stale = cluster.read(1)
-  // Its heartbeats are answered, but 1 is paused before it sees the responses, and the others continue without it.
+  // The followers answer node 1's heartbeats, but node 1 is paused before it sees the responses. The followers then
+  // elect a new leader.
   while (cluster.network.some(({ to }) => to !== 1)) {
     cluster.deliverAt(cluster.network.findIndex(({ to }) => to !== 1))
   }

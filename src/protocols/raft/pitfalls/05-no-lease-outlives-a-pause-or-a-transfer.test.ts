@@ -10,7 +10,8 @@ test('a leader that wakes from a pause answers nothing that a majority does not 
   solo.acknowledge(2, 1)
   solo.read()
   const { heartbeatIntervalMs } = raftDefaults
-  // It may have been replaced. It stays leader for two heartbeat intervals while it waits for responses.
+  // After a long pause, the leader cannot know whether it was replaced. It keeps its role for two heartbeat intervals
+  // while it waits for responses.
   solo.pause(10_000)
   expect(solo.raft.role).toBe('leader')
   solo.read()

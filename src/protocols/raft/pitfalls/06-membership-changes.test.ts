@@ -95,7 +95,7 @@ test('an explicit joint configuration stays until it is told to be left, and bot
   cluster.change(1, { transition: 'joint-explicit', steps: [add(4), add(5), remove(2), remove(3)] })
   cluster.run(200)
   expect(cluster.leader?.raft.membership.votersOutgoing).toEqual([1, 2, 3])
-  // 1, 4 and 5 are all of the new half, and one of three of the old one.
+  // Nodes 1, 4 and 5 alone must not commit: they are the whole new voter set, but include only one of three old voters.
   const before = cluster.leader!.raft.commitIndex
   cluster.propose(1, new Uint8Array(1))
   cluster.settle(({ from, to }) => [2, 3].includes(from) || [2, 3].includes(to))
@@ -119,7 +119,7 @@ test('nobody stands while a committed change is not handed out: it would count v
     commitIndex: logIndex(2),
     entries: [{ index: logIndex(2), term: term(1), kind: 'membership', data }],
   })
-  // The entry is not durable here yet, so it is committed but not handed out.
+  // The membership entry is committed, but cannot be applied until it is durable on this node.
   expect(sent(solo.tick(1_000), 'vote-request')).toEqual([])
   solo.persisted()
   expect(solo.raft.membership.voters).toEqual([1, 2, 3, 4])
@@ -147,7 +147,8 @@ test('the last voter learns from a removed leader that it is alone now', () => {
   cluster.elect(1)
   cluster.change(1, { transition: 'auto', steps: [remove(1)] })
   cluster.propose(1, new Uint8Array(1))
-  // The next proposal and the new commit index never arrive, so node 1 has the longer log but cannot lead.
+  // Node 2 receives neither the last proposal nor the new commit index. Node 1 then has the longer log, but cannot lead
+  // because it has been removed.
   cluster.settle(
     (message) =>
       message.type === 'append-request' &&

@@ -62,11 +62,11 @@ test('a no with a higher term is heeded: the asker takes it and stands above it'
 test('a node of a higher term with a shorter log does not lock the others out: the former leader leads again', () => {
   const cluster = new Cluster()
   cluster.elect(1)
-  // 3 wins the pre-vote, enters a new term, and is partitioned before it gets a vote.
+  // Node 3 wins the pre-vote, enters a new term, and is partitioned before it gets a vote.
   cluster.stand(3)
   cluster.settle((message) => message.type === 'vote-request' && message.from === 3 && !message.preVote)
   expect(cluster.node(3).raft.term).toBe(2)
-  // The others then write without it, so its log is too short to win an election.
+  // Nodes 1 and 2 commit an entry without node 3, whose log is then too short to win an election.
   cluster.propose(1, utf8('x'))
   cluster.run(1_000, ({ from, to }) => from === 3 || to === 3)
   cluster.run(4_000)

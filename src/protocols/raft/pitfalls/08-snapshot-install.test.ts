@@ -25,7 +25,7 @@ const chunk = (solo: Solo, meta: SnapshotMeta, position: number, last: boolean, 
 const written = (solo: Solo, meta: SnapshotMeta, position: number) =>
   solo.step({ type: 'snapshot-written', index: meta.index, chunk: position })
 
-/** Delivers a one-chunk snapshot, up to the point where the table is about to be replaced. */
+/** Delivers a one-chunk snapshot and confirms the chunk's write, but does not complete the installation. */
 function receive(solo: Solo, meta: SnapshotMeta): void {
   chunk(solo, meta, 0, true)
   written(solo, meta, 0)
@@ -58,7 +58,7 @@ test('entries beyond the snapshot that agree with it stay', () => {
   const solo = new Solo({ log: [1, 1], term: 5 })
   const meta = metaAt(4, 5)
   receive(solo, meta)
-  // While the table is being replaced, the leader sends the entries themselves.
+  // While the snapshot is being installed, the leader also sends the log entries that the snapshot covers.
   solo.append(2, 5, [2, 1], [5, 5, 5], 5)
   solo.persisted()
   expect(ofType(solo.effects, 'apply')).toEqual([])
@@ -113,7 +113,7 @@ test('of two snapshots close together the newer one wins, and a late chunk of th
   ])
   chunk(solo, newer, 1, true)
   written(solo, newer, 1)
-  // The table is being replaced, so another snapshot has to wait.
+  // A snapshot is being installed, so another snapshot has to wait.
   chunk(solo, metaAt(30, 5), 0, true)
   expect(ofType(solo.effects, 'install-snapshot').map(({ meta }) => meta.index)).toEqual([20])
   solo.step({ type: 'snapshot-installed', index: newer.index })
@@ -127,8 +127,8 @@ test('what the host answers about a stream that was given up is not taken for th
   const meta = metaAt(10, 5)
   chunk(solo, meta, 0, false, 5)
   chunk(solo, meta, 1, false, 5)
-  // Another leader sends the same snapshot, possibly with different chunk boundaries. It has to wait for the pending
-  // write.
+  // Another leader sends the same snapshot, possibly with different chunk boundaries. The new transfer has to wait
+  // until the chunks of the first transfer are written.
   chunk(solo, meta, 0, false, 6, 3)
   expect(ofType(solo.effects, 'write-snapshot')).toHaveLength(2)
   written(solo, meta, 0)
@@ -228,7 +228,7 @@ test.each([0, 1])(
       cluster.workOnTable(1)
       cluster.workOnTable(3)
     }
-    // The table is replaced, the log is not reset yet on disk.
+    // On node 3's disk, the snapshot has replaced the state machine's data, but the log has not been reset yet.
     expect(cluster.node(3).disk).toMatchObject({ base: { index: 0 }, table: { index: raft.base.index } })
     cluster.crash(3, done)
     cluster.network.length = 0

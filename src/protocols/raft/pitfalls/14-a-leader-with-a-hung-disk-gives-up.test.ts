@@ -19,7 +19,7 @@ test('heartbeats alone do not keep a leader whose disk makes no progress', () =>
   }
   expect(cluster.node(1).raft.role).toBe('follower')
   expect([2, 3]).toContain(cluster.leader?.id)
-  // It does not campaign while its disk hangs, and is an ordinary member once the disk recovers.
+  // Node 1 does not campaign while its disk hangs, and catches up as a follower once the disk recovers.
   cluster.run(1_000)
   expect(cluster.node(1).table.index).toBe(cluster.leader!.table.index)
 })

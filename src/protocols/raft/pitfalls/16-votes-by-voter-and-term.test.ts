@@ -6,7 +6,7 @@ import { noCommit, node, Solo } from '../testing/solo.ts'
 const vote = (solo: Solo, from: number, inTerm: number, preVote: boolean, granted = true) =>
   solo.receive({ ...noCommit, type: 'vote-response', from: node(from), term: term(inTerm), preVote, granted })
 
-/** A candidate of five in term 1 that has only its own vote. */
+/** Creates a candidate in a five-node group. It is in term 1 and has only its own vote. */
 function candidate(): Solo {
   const solo = new Solo({ voters: 5 })
   solo.tick(600)

@@ -38,7 +38,7 @@ function answer(one: DataDrivenCase): string {
   const isJoint = outgoing !== undefined
   const votersOutgoing = ids(isJoint && outgoing[0] !== 'zero' ? outgoing : [])
   const joint = { voters, votersOutgoing }
-  // Values are given in the order in which the voters are first named.
+  // A test case lists one index or vote per voter, in the order in which it first names the voters.
   const order = [...new Set([...voters, ...votersOutgoing])]
   switch (one.command) {
     case 'committed': {
@@ -48,7 +48,8 @@ function answer(one: DataDrivenCase): string {
       const index = isJoint
         ? jointCommittedIndex(joint, acknowledged)
         : majorityCommittedIndex(voters, acknowledged)
-      // A majority is the same alone, with an empty outgoing half, and joined with itself.
+      // A joint configuration must give the same result as a simple majority if its outgoing voter set is empty or
+      // equals the incoming set.
       if (!isJoint) {
         expect(jointCommittedIndex({ voters, votersOutgoing: [] }, acknowledged)).toBe(index)
         expect(jointCommittedIndex({ voters, votersOutgoing: voters }, acknowledged)).toBe(index)

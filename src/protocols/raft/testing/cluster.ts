@@ -39,7 +39,10 @@ export class Cluster {
     for (const id of this.#founders) this.add(id)
   }
 
-  /** Adds an empty node. Even a joining node knows the founding voters, which the log's membership changes build on. */
+  /**
+   * Adds a node with an empty log. Even a node that joins later is given the group's initial voters, because the log
+   * records only changes to that set.
+   */
   add(id: NodeId, voters: readonly NodeId[] = this.#founders, config: Partial<RaftConfig> = {}): TestNode {
     // By default each node has a fixed, distinct timeout. A test that wants randomness passes `random`.
     const random = () => (id - 1) / 16

@@ -33,7 +33,7 @@ export function parseDataDriven(content: string): readonly DataDrivenCase[] {
     at++
     let expected = ''
     while (at < lines.length && lines[at] !== '') {
-      // In these files, a comment directly after the expected output belongs to no case.
+      // Skip `#` comment lines, which are not part of the expected output.
       if (!lines[at]!.startsWith('#')) expected += `${lines[at]}\n`
       at++
     }

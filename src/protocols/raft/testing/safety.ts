@@ -196,7 +196,7 @@ export class Safety {
       before.role !== 'leader' || entryTerm === raft.term,
       'a leader counts entries of its own term only',
     )
-    // A membership may have taken effect in this step, so a quorum of the previous one is also valid.
+    // The membership may have changed in this step, so accept a quorum of either the old or the new membership.
     const held = [before.membership, raft.membership].some(
       (membership) =>
         jointVoteResult(

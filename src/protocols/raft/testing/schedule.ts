@@ -129,7 +129,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
       () => {
         const resumed = paused
         paused = resumed === undefined ? someLeader() : undefined
-        // A read right after a pause must not return the state from before it.
+        // Read from the node that has just resumed, to check that it does not return stale state.
         if (resumed !== undefined) cluster.read(resumed)
       },
     ],

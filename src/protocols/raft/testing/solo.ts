@@ -18,7 +18,7 @@ export interface SoloOptions {
   readonly term?: number
   readonly vote?: number
   readonly commitIndex?: number
-  /** Terms of the entries that it starts with. */
+  /** The term of each entry in the node's initial log. */
   readonly log?: readonly number[]
   readonly config?: Partial<RaftConfig>
 }

@@ -24,7 +24,7 @@ export function applyEntry(table: TestTable, entry: Entry, membership: Membershi
   return { index: entry.index, term: entry.term, membership, digest }
 }
 
-/** A snapshot in three chunks. */
+/** The number of chunks into which a test snapshot is split. */
 export const SNAPSHOT_CHUNKS = 3
 
 export function snapshotChunk(table: TestTable, chunk: number): Uint8Array {

@@ -128,7 +128,7 @@ export class TestNode {
     if (work === undefined) return undefined
     switch (work.type) {
       case 'read-snapshot': {
-        // Flush the state machine if it never was, because a joining node needs a snapshot that is not empty.
+        // Flush the state machine if it has never been flushed, because a joining node needs a non-empty snapshot.
         if (this.disk.table.index === 0) this.flushTable()
         if (work.chunk === 0 && work.index === undefined) this.#opened.set(work.to, this.disk.table)
         const table = this.#opened.get(work.to)

@@ -15,7 +15,7 @@ export class Progress {
   readonly id: NodeId
   readonly inflights: Inflights
   isLearner: boolean
-  /** Whether it is one of the followers that get every message at once; see `FastQuorum`. */
+  /** Whether this follower gets every message immediately instead of in delayed batches; see `FastQuorum`. */
   isPreferred = false
   state: ProgressState = 'probe'
   /** The last index known to be durable on the member and equal to our log. */

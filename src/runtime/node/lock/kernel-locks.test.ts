@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { kernelLocks } from './kernel-locks.ts'
 
-/** The system calls that lock the file `lock`, when the kernel returns `EINVAL` for those in `unknown`. */
+/** Returns the system calls that `lockFile` makes on a fake kernel. Calls listed in `unknown` fail with `EINVAL`. */
 function callsFor(platform: NodeJS.Platform, unknown: readonly string[] = []): string[] {
   const calls: string[] = []
   const answer = (call: string): void => {

@@ -57,8 +57,8 @@ export function kernelLocks(platform: NodeJS.Platform, { flock, fcntl }: SystemC
         fcntl(descriptor, F_OFD_SETLK, wholeFile())
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error
-        // gVisor has no open file description locks, so fall back to a process-owned POSIX lock. That lock can be
-        // released early, but the `flock` on the directory still holds.
+        // gVisor has no open file description locks, so fall back to a process-owned POSIX lock. Closing any descriptor
+        // of the file in this process releases that lock, but the `flock` on the directory still holds.
         fcntl(descriptor, F_SETLK, wholeFile())
       }
     },

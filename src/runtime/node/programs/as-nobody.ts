@@ -3,7 +3,7 @@ import { chownSync } from 'node:fs'
 export const NOBODY = 65_534
 export const isRoot = process.getuid?.() === 0
 
-/** Wraps a database command, which must not run as root, so that root runs it as the user `nobody`. */
+/** Wraps a command to run as the user `nobody` if this process is root, because databases must not run as root. */
 export const asNobody = (program: string, args: readonly string[]): readonly [string, readonly string[]] =>
   isRoot
     ? // A change of user clears the parent-death signal, so it is set again.

@@ -15,7 +15,7 @@ export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): 
       // Remove the string pattern from an integer query parameter, which is validated as a string but documented as a
       // number.
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
-      // A boolean parameter is likewise validated as a string, so convert its choices and its default.
+      // A boolean query parameter is validated as a string, so convert its choices and its default to booleans.
       if (jsonSchema.type === 'boolean') {
         if (jsonSchema.enum) jsonSchema.enum = jsonSchema.enum.map((choice) => String(choice) === 'true')
         if (typeof jsonSchema.default === 'string') jsonSchema.default = jsonSchema.default === 'true'

@@ -19,7 +19,7 @@ const operations: readonly (readonly [string, Operation])[] = Object.entries(doc
     }),
 )
 
-/** `npm test -- src/server/http/openapi -u` regenerates it. Review the change like code. */
+/** `npm test -- src/server/http/openapi -u` regenerates `docs/openapi.json`. Review the change like code. */
 test('it is the one in docs', async () => {
   const text = `${JSON.stringify(document, null, 2)}\n`
   await expect(text).toMatchFileSnapshot('../../../../docs/openapi.json')
@@ -65,7 +65,7 @@ test('parameters of a path are in it, and those of an operation have different n
 })
 
 test('it lists every error code', () => {
-  // The compiler checks this line, so it fails when a code is added to the library only.
+  // Type checking fails here if an error code is added to the library but not to `PROBLEM_CODES`.
   expectTypeOf<(typeof PROBLEM_CODES)[number]>().toEqualTypeOf<Problem['code']>()
   expect(document).toHaveProperty('components.schemas.Problem.properties.code.enum', PROBLEM_CODES)
 })

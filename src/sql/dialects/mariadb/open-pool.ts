@@ -7,8 +7,8 @@ export async function openPool(uri: string): Promise<Pool> {
   const { createPool } = await import('mysql2/promise').catch((cause: unknown) => {
     throw driverError('mysql2', cause, 'databases on MariaDB need the package mysql2: npm install mysql2')
   })
-  // `supportBigNumbers` returns numbers that JavaScript would round as strings. `trace` is off because it would capture
-  // a stack trace for every statement, in case it fails.
+  // With `supportBigNumbers`, a number that is too large for JavaScript is returned as a string. `trace` is off because
+  // it would capture a stack trace for every statement, in case it fails.
   return createPool({
     uri,
     connectionLimit: 4,

@@ -16,8 +16,8 @@ const QUERY_TIMEOUT_MS = 15_000
 const VERSION_MIN = [10, 5] as const
 
 /**
- * The error code for an unknown XA transaction ID. It is also returned while the connection that prepared the
- * transaction is still open, because until it closes, no other connection can commit or roll it back.
+ * The error code for an unknown XA transaction ID. MariaDB also returns it for a prepared transaction whose original
+ * connection is still open, because only that connection may then commit or roll back.
  */
 const NOT_KNOWN = 'ER_XAER_NOTA'
 /**
@@ -34,14 +34,15 @@ const LOCK_WAIT = 'session innodb_lock_wait_timeout = 10'
 
 /** Sets the lock timeout once per connection instead of per transaction. Only for a pool that Dure owns. */
 export function setLockWaitTimeout(pool: Pool): Pool {
-  // The error is ignored: the next user of a broken connection gets its own.
+  // Ignore a failure of this statement. If the connection is broken, the next statement on it reports an error.
   pool.pool.on('connection', (connection) => connection.query(`set ${LOCK_WAIT}`, () => undefined))
   return pool
 }
 
 /**
- * Two-phase commit with MariaDB's `XA` statements. IDs need no escaping and have at most 64 characters. If the
- * application also uses the pool (`isShared`), session settings are restored before a connection is released.
+ * Two-phase commit with MariaDB's `XA` statements. Transaction IDs must be safe to put in SQL unescaped, and have at
+ * most 64 characters. If the application also uses the pool (`isShared`), session settings are restored before a
+ * connection is released.
  */
 export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBranches {
   const held = new HeldConnections<PoolConnection>((connection) => connection.destroy())

@@ -26,7 +26,7 @@ const withTimeout = (text: string, values: unknown[] = []) => ({
   query_timeout: QUERY_TIMEOUT_MS,
 })
 
-/** Two-phase commit with PostgreSQL's prepared transactions. IDs need no escaping. */
+/** Two-phase commit with PostgreSQL's prepared transactions. Transaction IDs must be safe to put in SQL unescaped. */
 export function preparedBranches(
   pool: () => Promise<Pool>,
   refused: (error: unknown) => never,

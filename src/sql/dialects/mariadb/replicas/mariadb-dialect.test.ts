@@ -11,7 +11,7 @@ const replica = (server: number, replayed: string) =>
 
 test('after a failover the promoted server leads, and replicas answer that have no write which it lacks', () => {
   const table = new ServerTable(4, 10_000)
-  // The old primary still accepts writes, and has two that only the last server received.
+  // The old primary still accepts writes. Its transactions 44 and 45 have reached only the last replica.
   table.recordReport(0, primary(1, '0-1-45'), 0)
   table.recordReport(1, primary(2, '0-1-43', '0-1-43'), 0)
   table.recordReport(2, replica(3, '0-1-43'), 0)

@@ -7,9 +7,9 @@ import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
 /**
- * Queries a server's replication role and GTID position, using only variables that need no privileges. `system`, which
- * identifies a primary together with its replicas, is derived from the database name, because they share no other
- * identifier.
+ * Queries a server's replication role and GTID position, using only variables that need no privileges. The column
+ * `system` must be equal on a primary and its replicas. It is derived from the database name, because MariaDB has no
+ * identifier for such a group of servers.
  */
 const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
@@ -20,10 +20,11 @@ select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system,
 const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
 
 /**
- * Parses a server's replication status. Dure numbers the periods between failovers (epochs). MariaDB has no such
- * number, so it is derived from the binary log: a primary's epoch starts after the last transaction that another server
- * wrote. A replica does not know that number and reports only the last GTID it applied. It belongs to the primary that
- * wrote that GTID, or whose epoch started right after it.
+ * Parses a server's replication status.
+ *
+ * Dure numbers the periods between failovers (epochs). MariaDB has no such number, so it is derived from the binary
+ * log: a primary's epoch starts after the last transaction that another server wrote. A replica reports only the last
+ * GTID that it applied. The replica follows a primary if that primary wrote this GTID or took over right after it.
  */
 export function readReport(row: Row): ServerReport {
   const domain = Number(row.domain)

@@ -11,7 +11,7 @@ import { rowsOf } from './statement.ts'
  * write, and a local write would break replication.
  */
 const READ_ONLY = 'set session transaction read only'
-/** The methods of a connection that discard its session settings. A pool with `resetOnRelease` calls the first. */
+/** The connection methods that discard session settings. A pool with `resetOnRelease` calls `reset`. */
 const RESETS = ['reset', 'changeUser'] as const
 
 export class MariadbServer extends PooledServer<PoolConnection> {

@@ -35,8 +35,8 @@ export async function runInSearch(search: Search, statement: Statement): Promise
     throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
   }
   const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
-  // `query` interpolates its values into the SQL, where they may be identifiers. `query` and `execute` also differ in
-  // which of the two value lists takes precedence.
+  // Values can be passed as an argument or in the options: mysql2's `query` prefers the argument, and `execute` the
+  // options. For `query`, record the SQL with its values interpolated, because they may be identifiers.
   const usesTextProtocol = statement.method === 'query'
   const values = usesTextProtocol
     ? (statement.values ?? options.values)

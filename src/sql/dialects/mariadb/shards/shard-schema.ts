@@ -21,8 +21,8 @@ const TABLES = [
 ]
 
 /**
- * Records the version and checksums of the latest move of rows away from this shard. The record is a row in the shard's
- * existing staging table, so that it needs no privileges beyond those of earlier releases.
+ * Records the version and checksums of the latest move of rows away from this shard. The record is a row in the
+ * existing staging table instead of a new table, so that upgrading Dure needs no new database privileges.
  */
 export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
   const content = hexOf(JSON.stringify(departure))

@@ -3,7 +3,8 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 
 /**
  * How a statement affects a transaction. `rows` is an ordinary query or write, which can end a transaction only by
- * failing. `of-last` is the same, but refers to the result of the previous statement.
+ * failing. `of-last` is an ordinary statement that calls `row_count()` or `found_rows()`, and so depends on the
+ * previous statement.
  */
 export type StatementKind = 'setting' | 'begin' | 'commit' | 'rollback' | 'rows' | 'of-last'
 

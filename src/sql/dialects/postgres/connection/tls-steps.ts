@@ -1,8 +1,8 @@
 import { parameterOf } from './postgres-url.ts'
 
 /**
- * One TLS setting with which to try a host. It is tried only if the previous attempt failed with an error that
- * `follows` accepts.
+ * One TLS setting in the sequence that is tried when connecting to a host. A fallback setting is tried only if its
+ * `follows` function returns true for the previous attempt's error.
  */
 export interface TlsStep {
   /** The `sslmode`, as libpq defines it. Undefined leaves the decision to the `ssl` setting of pg. */

@@ -13,7 +13,7 @@ export interface UrlPool {
   connect(settings?: ClientConfig): Promise<Client>
 }
 
-/** One host with one way to secure the connection. */
+/** A combination of a host and a TLS setting with which to connect. */
 interface Route extends TlsStep {
   readonly url: string
   /** The index of this entry in the list of hosts to try. With `prefer-standby`, that list has each host twice. */

@@ -60,11 +60,12 @@ export const lsnOf = (at: bigint): string =>
   `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
 
 /**
- * Queries a replica's position, after sleeping up to three times for 1 ms until it reaches `at`. A longer wait could
- * delay replay, because the statement holds a snapshot.
+ * Builds a query for a replica's replay position. It first sleeps up to three times for 1 ms while the replica is
+ * behind `at`. A longer wait could delay replay, because the statement holds a snapshot.
  *
- * The last column fails on a promoted server, so that the pipelined read is skipped: a view can hide a write, and the
- * read may be retried.
+ * `pg_is_wal_replay_paused()` is included because it fails on a server that has been promoted to primary, which skips
+ * the read that is pipelined after this query. On a primary, that read could write through a view, and a retry would
+ * repeat the write.
  */
 export const waitForPositionStatement = (at: bigint): ExtraStatement => ({
   name: 'dure_place_soon',
@@ -107,7 +108,7 @@ export const probeOf = (connect: (settings: ClientConfig) => Promise<Client>, re
       client.on('end', onEnd)
       return {
         async rows(text) {
-          // The connection is referenced only during a query, so an idle one does not keep the process alive.
+          // Keep the process alive only during a query, not while the connection is idle.
           client.ref()
           const rows = text === REPORT_SQL ? await report.rows(client) : (await client.query(text)).rows
           client.unref()

@@ -1,7 +1,7 @@
 /**
  * Whether a statement is read-only, judged by its tokens. Reads that are not recognized go to the primary, which is
- * always safe. The statement does not show what a function does, so `isSideEffectFree` reports how the server declares
- * it.
+ * always safe. For each function that the statement calls, `isSideEffectFree` must report whether the server declares
+ * that function free of side effects.
  */
 export function isReadOnlyStatement(text: string, isSideEffectFree: (name: string) => boolean): boolean {
   let isFirst = true

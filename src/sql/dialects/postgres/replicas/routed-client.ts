@@ -286,8 +286,8 @@ export class RoutedClient extends EventEmitter {
       const { session } = this.#servers
       const { client, report } = await this.#hold()
       this.#hasWritten = true
-      // The stream may write, and this class is not notified when it ends, so the session is later marked to read from
-      // the primary. Until the client is released, its own reads use the same connection.
+      // A streamed statement may write, and this class is not notified when the stream ends. So when the client is
+      // released, send the session's next read to the primary. Until then, this client's reads use the same connection.
       if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
       client.query(query)
     } catch (error) {

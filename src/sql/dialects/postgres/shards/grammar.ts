@@ -5,8 +5,8 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 export const postgresGrammar: Grammar = { wordsOf, fold: (name) => name, refine }
 
 /**
- * Rejects `order by name collate …` if the result's column of that name is not the table's column. With `collate` the
- * name is an expression, so PostgreSQL sorts by the table's column and never by an alias.
+ * Rejects `order by x collate …` if `x` is an alias for something other than the table's column `x`. With `collate`,
+ * PostgreSQL sorts by the table's column, whereas the merge of the shards' results would sort by the alias.
  */
 function refine(plan: MergePlan, select: Select): MergePlan {
   for (const [word, next] of select.clauses.get('order') ?? []) {

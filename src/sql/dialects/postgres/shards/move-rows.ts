@@ -27,7 +27,10 @@ const isMoving = (alias: string, { key }: ShardedTable): string =>
 const movingRows = (table: ShardedTable): string =>
   `select (moved.*)::text as content from ${table.relation} moved where ${isMoving('moved', table)}`
 
-/** The staged rows of the table named by parameter `$n`, as the column `parsed`. `offset 0` makes the server parse each row once. */
+/**
+ * Builds a subquery that returns one table's rows from the staging table, as the column `parsed`. SQL parameter `$n`
+ * holds the table's name. `offset 0` makes the server parse each row only once.
+ */
 const stagedRows = ({ relation }: ShardedTable, n: number): string =>
   `(select content::${relation} as parsed from dure_shards.staged where into_table = $${n} order by place offset 0) staged`
 
@@ -97,7 +100,7 @@ async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): 
     // A referencing table that is not sharded can appear here only if the schema has changed since it was checked.
     if (child === undefined) refuseSplitReference(reference.child, reference.parent, move)
     const parents = `${parent!.relation} parent where ${isMoving('parent', parent!)}`
-    // Lock the referenced rows, so that writers of rows that stay cannot add a reference to them after the check.
+    // Lock the referenced rows that are moving, so that no other transaction can add a reference after the check.
     if (reference.cascades) await runSql(`select count(*) from (select from ${parents} for update) locked`)
     const staying = await runSql(
       `select from ${child.relation} child, ${parents} and ${reference.condition} and not ${isMoving('child', child)} limit 1`,

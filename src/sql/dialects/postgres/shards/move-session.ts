@@ -32,8 +32,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   row_security: 'off',
   // Do not wait forever for the locks of a transaction that the application left open.
   lock_timeout: '10s',
-  // No timeouts apply, because one shard is idle while the other works. Instead, TCP keepalives release the locks if
-  // the machine that runs the move has died.
+  // Disable the statement and idle timeouts, because one shard is idle while the other works. If the machine that runs
+  // the move dies, TCP keepalives close its connections, which releases the locks.
   statement_timeout: '0',
   idle_in_transaction_session_timeout: '0',
   tcp_keepalives_idle: '30',

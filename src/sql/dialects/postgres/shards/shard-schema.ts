@@ -20,8 +20,8 @@ create table if not exists dure_shards.state (only_one boolean primary key defau
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
 
 /**
- * Records the version and checksums of the latest move of rows away from this shard. The record is row 0 of the shard's
- * existing staging table, so that it needs no privileges beyond those of earlier releases.
+ * Records the version and checksums of the latest move of rows away from this shard. The record is row 0 of the
+ * existing staging table instead of a new table, so that upgrading Dure needs no new database privileges.
  */
 export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
   await runSql(
