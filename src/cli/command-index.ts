@@ -6,7 +6,7 @@ export interface CommandSummary {
   readonly summary: string
 }
 
-/** For each command module that `commands.ts` lists, in the same order, the commands that it defines. */
+/** The commands that each command module defines, in the order in which `commands.ts` lists the modules. */
 export type CommandIndex = readonly (readonly CommandSummary[])[]
 
 /**

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from './testing/command-line.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
-/** Real processes on a machine that may be busy. */
+/** Generous polling options, because these tests run real processes on a machine that may be busy. */
 const patient = { timeout: 20_000, interval: 100 }
 
 describe('five processes, driven through the command line', { timeout: 90_000 }, () => {
@@ -125,7 +125,8 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect((await cluster.run('keyspace', 'list')).stdout).toMatch(
       /features +copies 3, write 1, read 1, conflicts newest/,
     )
-    // A node that is cut off before it has applied the creation cannot serve the keyspace.
+    // Make sure that every node knows the new keyspace before the network is partitioned. A node that is cut off
+    // earlier could not serve it.
     for (const node of ['1', '2', '3', '4', '5'])
       expect(await cluster.run('keyspace', 'where', 'features', 'user-7', '--node', node)).toMatchObject({
         code: 0,
@@ -179,7 +180,8 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       expect(await cluster.run('keyspace', 'add', 'likes', 'post-7', '2', '--node', node)).toMatchObject({
         code: 0,
       })
-    // Counters use a sloppy quorum, and the previous test has only just healed a partition.
+    // Poll, because a read may miss an increment at first: counters use a sloppy quorum, and the previous test has only
+    // just healed a network partition.
     await vi.waitFor(
       async () => expect((await cluster.run('get', 'post-7', '--keyspace', 'likes')).stdout).toBe('4'),
       patient,

@@ -76,8 +76,8 @@ export class LoadBalancer {
     const nowMs = this.#runtime.clock.monotonicMs()
     const all = this.#peersOf(instances)
     const healthy = all.filter((peer) => peer.breaker(route).wouldAdmit(nowMs))
-    // If more than half of the instances have an open circuit breaker, use all of them anyway: the cause is probably
-    // not the instances, and the healthy ones could not take the whole load.
+    // If more than half of the instances have an open circuit breaker, ignore the breakers and use every instance. The
+    // cause is probably not the instances, and the healthy ones could not take the whole load.
     const candidates = healthy.length * 2 < all.length ? all : healthy
     const untried = candidates.filter(({ instance }) => !tried.has(instance.id))
     const peer = this.#lessLoaded(untried.length > 0 ? untried : candidates, nowMs)

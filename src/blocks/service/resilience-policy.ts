@@ -21,8 +21,8 @@ export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   /** The name used in messages. Defaults to the name of the function. */
   readonly name?: string
   /**
-   * The result of `open()`. The dashboard and `dure chaos` then show the circuit breaker under `name`, which is
-   * required and must be valid as a service name.
+   * Pass the result of `open()` to make the circuit breaker visible in the dashboard and in `dure chaos`. The `name`
+   * option is then required, and must be a valid service name.
    */
   readonly reportTo?: { readonly store: KeyValueStore }
   /** The timeout for all attempts together (default 5,000). */
@@ -56,7 +56,10 @@ export type PolicyOutcome<Result> =
   | { readonly value: Result }
   | {
       readonly error: unknown
-      /** `expected`: an error that `isFailure` does not count. `refused`: the function was not called. */
+      /**
+       * `failure`: the dependency failed. `expected`: the function threw an error for which `isFailure` returned false.
+       * `refused`: the function was not called.
+       */
       readonly kind: 'expected' | 'failure' | 'refused'
     }
 

@@ -134,8 +134,8 @@ function advance(
 }
 
 /**
- * Returns the planned jobs that already exist, so that they are not added twice. That can happen if clocks differ and a
- * schedule that was deleted and created again repeats an occurrence.
+ * Returns the planned jobs that already exist, so that they are not added twice. A job can already exist if its
+ * schedule was deleted and recreated, and clock skew made the new schedule repeat an occurrence.
  */
 async function existingJobs({ store }: BlockContext, plans: readonly Plan[]): Promise<ReadonlySet<NewJob>> {
   const jobs = plans.flatMap(({ job }) => job ?? [])

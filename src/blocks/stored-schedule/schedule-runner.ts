@@ -23,7 +23,7 @@ const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 2_000, jitter: '
 
 interface RunnerOptions {
   readonly queue: string
-  /** The task of the worker, which shows the failures of the runner in `dure.health()`. */
+  /** The queue worker's background task. The schedule runner's failures appear under it in `dure.health()`. */
   readonly parent: BackgroundTask
   readonly onTrouble: OnTrouble | undefined
   readonly signal: AbortSignal
@@ -101,7 +101,9 @@ class ScheduleRunner {
     return { due, nextMs: Number.POSITIVE_INFINITY }
   }
 
-  /** Waits until a timer is due. The watch reports the times of new timers, so waiting reads nothing. */
+  /**
+   * Waits until a schedule's timer is due. A watch reports newly added timers, so the store is not polled meanwhile.
+   */
   async #wait(from: Cursor, firstMs: number): Promise<void> {
     const { store, runtime } = this.#context
     const ended = new AbortController()

@@ -52,7 +52,7 @@ export interface State {
   /** The latest occurrence that was fired or skipped. Every future `dueAt` is after it. */
   readonly passedAt?: number | undefined
   readonly lastJobId?: string | undefined
-  /** The number of occurrences that were fired, and that `overlap` skipped. */
+  /** `fired` counts the occurrences that added a job. `skipped` counts those skipped because of `overlap: 'skip'`. */
   readonly fired?: number | undefined
   readonly skipped?: number | undefined
 }

@@ -9,7 +9,10 @@ import { definitionKey } from './stored-schedule-rows.ts'
 const MINUTE = 60_000
 const EACH_MINUTE = { everyMs: MINUTE }
 
-/** Starts a process ten seconds after a full minute. `minutes` are the occurrences that ran, counted from that minute. */
+/**
+ * Starts a process ten seconds into a minute, which counts as minute 0. The returned `minutes` array records the
+ * scheduled minute of each job that runs.
+ */
 async function setUp({ start, sleep, runtime }: Processes) {
   await sleep(MINUTE - (runtime.clock.wallMs() % MINUTE) + 10_000)
   const zeroMs = Math.floor(runtime.clock.wallMs() / MINUTE) * MINUTE

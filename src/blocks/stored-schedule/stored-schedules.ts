@@ -53,9 +53,9 @@ export interface StoredSchedule<Data> extends Omit<Settings, 'when'> {
   readonly when: When
   readonly data: Data
   readonly isPaused: boolean
-  /** When its next job is added. Undefined if it is paused, or has no further occurrence. */
+  /** When the schedule adds its next job. Undefined if the schedule is paused or has no further occurrence. */
   readonly nextAt: Date | undefined
-  /** The job of the latest occurrence that had one. */
+  /** The id of the most recent job that an occurrence of this schedule added. */
   readonly lastJobId: string | undefined
   /** The number of occurrences that have added a job. */
   readonly fired: number
@@ -107,8 +107,9 @@ export class StoredSchedules<Data> {
   }
 
   /**
-   * Creates or replaces a schedule. A paused schedule stays paused. If `when` is unchanged, so is the next occurrence, and
-   * any number of processes may put the same schedule at startup. Otherwise the next occurrence is the first after now.
+   * Creates or replaces a schedule. A paused schedule stays paused. If `when` is unchanged, the next occurrence is
+   * kept, so any number of processes can safely put the same schedule at startup. If `when` has changed, the next
+   * occurrence is computed from the current time.
    */
   async put(id: string, when: When, data: Data, options: PutScheduleOptions = {}): Promise<void> {
     checkScheduleId(id)
@@ -138,7 +139,7 @@ export class StoredSchedules<Data> {
     return this.#describe(rows)
   }
 
-  /** Deletes a schedule inside a transaction, which does not report whether it existed. */
+  /** Deletes a schedule inside a transaction. This overload does not report whether the schedule existed. */
   delete(id: string, options: ScheduleWriteOptions & JoinOptions): Promise<void>
   /** Deletes a schedule, and returns whether it existed. The jobs that it has already added remain. */
   delete(id: string, options?: CallOptions): Promise<boolean>
@@ -155,7 +156,9 @@ export class StoredSchedules<Data> {
     return exists(await this.#update(id, call, remove))
   }
 
-  /** Lists the schedules in the order of their ids. It reads them page by page, so the loop may take any time. */
+  /**
+   * Lists the schedules in id order. Each page is a separate read, so the caller can iterate as slowly as it needs to.
+   */
   async *list(options: ListSchedulesOptions = {}): AsyncGenerator<StoredSchedule<Data>> {
     checkOptionNames(this.#context, options, { call: 'schedules.list', names: listNames })
     const { prefix = '', after = '', limit = Number.MAX_SAFE_INTEGER, signal, timeoutMs } = options
@@ -188,12 +191,18 @@ export class StoredSchedules<Data> {
     }
   }
 
-  /** Once this resolves, the schedule adds no job until `resume`. Rejects with `invalid` if it does not exist. */
+  /**
+   * Pauses a schedule: once this resolves, it adds no job until `resume`. Rejects with `invalid` if the schedule does
+   * not exist.
+   */
   async pause(id: string, options: CallOptions = {}): Promise<void> {
     await this.#setPaused(id, true, this.#callOf('pause', id, options))
   }
 
-  /** Continues with the first occurrence after now, without catching up. Rejects with `invalid` if it does not exist. */
+  /**
+   * Resumes a paused schedule at its next future occurrence, without catching up on missed ones. Rejects with `invalid`
+   * if the schedule does not exist.
+   */
   async resume(id: string, options: CallOptions = {}): Promise<void> {
     await this.#setPaused(id, false, this.#callOf('resume', id, options))
   }
@@ -223,7 +232,7 @@ export class StoredSchedules<Data> {
     return { settings: { ...settings, key }, firstAt, data }
   }
 
-  /** Returns the function that adds a write to the transaction, if there is one. */
+  /** Returns a function that adds a schedule write to the transaction `tx`, or undefined if `tx` is undefined. */
   #joiner(
     tx: ScheduleWriteOptions['tx'],
     call: CallOptions,

@@ -28,7 +28,7 @@ export interface ChoreographyEvent {
 
 /** All events about one entity, such as an order. */
 export interface ChoreographyState {
-  /** The key that its events share. */
+  /** The event key that all of the entity's events share. */
   readonly id: string
   /** `stuck` if any group has dead-lettered one of the events; `done` if every group has handled all of them. */
   readonly state: 'done' | 'running' | 'stuck'

@@ -105,7 +105,7 @@ test('a failing keyless event does not block the others, and survives a crash', 
 test('an event that compaction removes before its retry is skipped', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const events = new ExternalLog()
-    // The buffer does not keep a payload of this size for the retry.
+    // A 9 MiB payload is too large to stay in memory after a failure, so the retry must read it from the log again.
     await events.append('table', [record('old', 'k', 'x'.repeat(9 << 20)), record('new', 'k', 'x')])
     const seen: string[] = []
     await start({ events })

@@ -11,7 +11,10 @@ import { Transactions } from '../transaction/transact.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { Topic } from './topic.ts'
 
-/** Delays a member's first commit that puts a row of this kind: it gets no response, and is applied on `arrive`. */
+/**
+ * A store that delays the first commit that puts a row of the given `kind`. The commit gets no response, and is applied
+ * only when the test calls `arrive`.
+ */
 class SlowNetwork extends ReferenceStore {
   readonly #kind: string
   readonly #passed = withResolvers<void>()

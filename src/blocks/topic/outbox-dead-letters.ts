@@ -12,8 +12,8 @@ const SPACE = '+outbox\0'
 const prefixOf = (topic: string): string => `${SPACE}${topic}\0dead\0`
 
 /**
- * The key of the dead letter for an outbox event that the external log has refused. As for a consumer group's dead
- * letters, it ends with a partition and an offset, here those of the event in the outbox.
+ * The key of the dead letter for an outbox event that the external log has refused. Like the keys of a consumer group's
+ * dead letters, it ends with a partition (always 0) and an offset (the event's offset in the outbox).
  */
 export const outboxDeadLetterKey = (topic: string, offset: number): Uint8Array =>
   utf8(`${prefixOf(topic)}0\0${`${offset}`.padStart(15, '0')}`)

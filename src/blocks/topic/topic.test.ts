@@ -148,7 +148,7 @@ test('a transaction publishes together with its own writes, or not at all', asyn
     if (data === 'a:3') break
   }
   expect(seen).toEqual(['a:1', 'b:1', 'a:3'])
-  // Two of these are more than a value may have.
+  // Two events of this size exceed the size limit of one stored value.
   const long = 'a:'.padEnd(700_000, '.')
   await one.transactions.run((tx) => {
     for (const end of ['4', '5']) tx.publish(one.topic, `${long}${end}`)

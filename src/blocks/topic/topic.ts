@@ -301,7 +301,8 @@ export class Topic<Data> {
    * inspection and replays: it does not change the offsets of any consumer group.
    */
   read(options: ReadTopicOptions = {}): AsyncIterable<PublishedEvent<Data>> {
-    // Copy the options now, because the iteration starts later. Options that are not an object are rejected only then.
+    // Copy the options now, because the caller could modify them before the iteration starts. Anything but a plain
+    // object is passed on unchanged, for `#events` to validate.
     return this.#events(options?.constructor === Object ? { ...options } : options)
   }
 

@@ -260,7 +260,7 @@ export class Attempt implements Tx, Staging {
       this.#confirmations.set(claim, confirmationOf(claim, this.#store))
   }
 
-  /** The commit conditions that this process still holds its claims on the events and jobs passed to `tx.confirm`. */
+  /** Commit conditions that fail if this process has lost its claim on an event or job passed to `tx.confirm`. */
   get claims(): readonly Comparison[] {
     return this.#confirmations === undefined ? [] : this.#confirmed.flatMap(({ comparisons }) => comparisons)
   }

@@ -39,8 +39,9 @@ export class Creations implements WriteSet {
   }
 
   /**
-   * Buffers an item, and starts checking whether it exists while the transaction's function continues. The check is put
-   * off if the writes may be staged in an SQL transaction, which needs no read.
+   * Buffers an item, and starts checking whether it exists while the transaction's function continues. Inside an SQL
+   * transaction, the check is postponed: the writes may end up staged (applied after the SQL commit), and then no read
+   * is needed.
    */
   add(creation: Promise<Creation>): void {
     this.#creations.push(creation)

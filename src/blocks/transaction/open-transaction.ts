@@ -6,7 +6,8 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 
 type Rows = Awaited<ReturnType<SqlTransaction['query']>>['rows']
 
-// The transactions of other libraries are recognized by these shapes. Their members are not part of Dure's API.
+// The following interfaces describe just enough of other libraries' transaction objects to recognize them. The
+// interface members are not part of Dure's API.
 export interface KyselyTransaction {
   readonly isTransaction: boolean
   readonly executeQuery: (query: never) => Promise<{ readonly rows: readonly unknown[] }>
@@ -76,7 +77,7 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
       },
     })
   }
-  // Drizzle keeps its client in its session.
+  // For a Drizzle transaction, use the underlying database client, which Drizzle keeps in `_.session.client`.
   const client: unknown = (tx as { _?: { session?: { client?: unknown } } } | null)?._?.session?.client ?? tx
   if (has<PostgresJsTransaction>(client, 'unsafe')) {
     return adapterOf(client, {

@@ -58,7 +58,7 @@ test('reads, writes and returns the result of the function', async () => {
     await receipts.get('r-1'),
   ]
   expect([alice.value, bob.value, receipt.value]).toEqual([{ balance: 30 }, { balance: 60 }, 'alice to bob'])
-  // One commit.
+  // All three keys have the same version, so one commit wrote them.
   expect(new Set([alice.version, bob.version, receipt.version]).size).toBe(1)
 })
 

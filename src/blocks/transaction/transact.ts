@@ -43,9 +43,10 @@ export interface TransactOptions extends SessionOptions {
   /** Claims, such as a lock or a leadership. The transaction commits only if all of them are still held. */
   readonly holding?: Claim | readonly Claim[]
   /**
-   * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. A
-   * function that only adds, publishes, starts or confirms blocks no other writer. If it also uses a keyspace, or if
-   * `idempotencyKey` is set, other writers wait until the SQL transaction ends, so make this call its last step.
+   * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other
+   * writers do not wait if the function calls only `tx.add`, `tx.publish`, `tx.start` or `tx.confirm`. If it also uses
+   * a keyspace, or if `idempotencyKey` is set, they wait until the SQL transaction ends, so make this call its last
+   * step.
    */
   readonly tx?: OpenTransaction | undefined
 }
@@ -153,8 +154,8 @@ export class Transactions {
         }
         if (skipsQueue) await run.backOff()
         else {
-          // Wait for other processes' turn on contended keys before joining the conflict queue. A place in that queue
-          // would also hold up, during the wait, local transactions that only read one of the same keys.
+          // Pause so that other processes get a turn on contended keys, and only then join the conflict queue. Pausing
+          // while in the queue would also block local transactions that merely read those keys.
           await run.pause(attempt)
           await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
           run.isFirstInProcess = true

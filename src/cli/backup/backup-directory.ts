@@ -20,7 +20,7 @@ export function isProcessDirectory({ directory, node }: GlobalOptions): boolean 
   )
 }
 
-/** Opens the directory of a single process and backs it up. Errors: `data-directory` while another process holds it. */
+/** Opens the directory of an embedded store and backs it up. Throws `data-directory` if another process has it open. */
 export async function backupDirectory(
   directory: string,
   options: FileOptions & { readonly timeoutMs: number },

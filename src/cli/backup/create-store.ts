@@ -38,7 +38,7 @@ import { layoutOf } from '../cluster/layout.ts'
  */
 const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed', 'disk'])
 
-/** `embedded` for a directory that `open({ directory })` opens; otherwise a cluster for `dure up --directory`. */
+/** The kind of store to create: `embedded` for `open({ directory })`, or a local cluster for `dure up --directory`. */
 export type StoreShape = 'embedded' | { readonly nodes: number; readonly basePort: number | undefined }
 
 export interface CreateOptions {
@@ -50,7 +50,7 @@ export interface CreateOptions {
   readonly shape: StoreShape
   readonly purpose: Purpose
   readonly header: BackupHeader
-  /** Yields the rows of the backup for a node. Nodes that hold the same Raft groups share one call. */
+  /** Yields the backup rows for a node. It is called only once for all nodes that hold the same Raft groups. */
   readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
   readonly lacksExpiryIndex?: boolean
   readonly signal: AbortSignal
@@ -79,12 +79,12 @@ export interface CreatedStore {
  * Creates the data directory of a new cluster from the rows of a backup. The new cluster has its own id, so it rejects
  * the nodes, clients and cursors of the original.
  *
- * 1. `unfinished-restore` is created in the directory. No node starts on the directory while it exists.
+ * 1. The subdirectory `unfinished-restore` is created. While it exists, nodes refuse to start.
  * 2. The tables of each node are created inside it. Once all are verified, each node gets its log and identity.
  * 3. The nodes' directories are moved into place, `cluster.json` is written, and `unfinished-restore` is removed.
  *
  * Errors: `disk`, `aborted`, and those of the callbacks. An error leaves nothing behind, unless `resume` can continue
- * after it. Until then, and after a crash, every start is refused with a message that names the unfinished restore.
+ * after it. In that case, and after a crash, nodes refuse to start with a message that names the unfinished restore.
  */
 export async function createStore(options: CreateOptions): Promise<CreatedStore> {
   const { into } = options
@@ -115,7 +115,7 @@ async function create(options: CreateOptions, abort: (error: Error) => void): Pr
   const targets = ids.map((node): RestoreTarget => ({ header, clusterId, nodes: ids, node }))
   const tablesOf = (id: NodeId): string => join(staging, `tables-${id}`)
   options.resume?.prepare(staging, targets)
-  /** For each set of Raft groups, the directory of the first node for which their storage tables were written. */
+  /** Maps each set of Raft groups to the directory in which its storage tables have already been written. */
   const made = new Map<string, string>()
   let paused: Paused | undefined
   for (const target of targets) {

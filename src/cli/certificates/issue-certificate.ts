@@ -43,8 +43,9 @@ const DAY_MS = 24 * 60 * 60_000
 const TRUE = der(0x01, Buffer.of(0xff))
 
 /**
- * Issues a certificate (RFC 5280) with a new P-256 key. Without an issuer, it is a self-signed certificate authority.
- * Node can sign and parse certificates but cannot create them, and the packages that can have a dozen dependencies.
+ * Issues a certificate (RFC 5280) with a new P-256 key. Without an issuer, the result is a self-signed certificate
+ * authority. The encoding is implemented here because Node cannot create certificates, and a package for that would add
+ * a dozen dependencies.
  */
 export function issueCertificate({ name, hosts = [], days }: CertificateRequest, issuer?: Issued): Issued {
   const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })

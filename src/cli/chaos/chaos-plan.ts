@@ -6,7 +6,10 @@ export const CALM_MS = 1_000
 
 export interface ChaosPlan {
   readonly services: readonly string[]
-  /** The time between two chances of a fault (ticks). After a fault, it counts from the recovery. */
+  /**
+   * The time between ticks. Each tick injects a fault with the given `probability`. After a fault, the interval starts
+   * when the service has recovered.
+   */
   readonly intervalMs: number
   /** The chance of a fault at each tick. */
   readonly probability: number

@@ -29,7 +29,10 @@ export interface FaultReport {
   readonly recoveredMs: number | undefined
   /** State changes of the callers' circuit breakers during the fault. */
   readonly breakers: readonly (BreakerChange & { readonly afterMs: number })[]
-  /** What a caller of the service observed shortly before the fault, until recovery, and just after it. */
+  /**
+   * What a caller of the service observed in three periods: just before the fault, from the fault until recovery, and
+   * just after recovery.
+   */
   readonly seen: {
     readonly before?: CallStatistics
     readonly during?: CallStatistics
@@ -81,8 +84,8 @@ export class Monkey {
         const beganMs = performance.now()
         const report = await this.#inject(planned, meter, signal)
         if (report !== undefined) yield report
-        // Stop at the first fault that the service fails. More faults would hide the cause, and could take down the
-        // last instances.
+        // Stop if the service did not recover from this fault, or the data check failed. More faults would hide the
+        // cause, and could take down the last instances.
         if (report !== undefined && !isPassed(report)) return
         faultsMs += performance.now() - beganMs
       }
@@ -159,7 +162,8 @@ export class Monkey {
   async #untilBreakersClose(service: string, signal: AbortSignal): Promise<void> {
     const untilMs = performance.now() + CLOSING_MS_MAX
     while (!signal.aborted && performance.now() < untilMs) {
-      // Also wait for the breakers of `guard` functions. They have no URL, so they may be calling this service.
+      // Also wait for the breakers of `guard` functions. They report no URL, so there is no way to tell whether they
+      // protect calls to this service.
       const changes = this.#breakers
         .map(({ change }) => change)
         .filter((each) => each.service === service || each.url === undefined)

@@ -8,7 +8,7 @@ const LINE_MAX = 300
 /** The result of the user's `--check` command. */
 export interface Checked {
   readonly isValid: boolean
-  /** The last line of its output, or how it exited. */
+  /** The last line of the command's output, or a description of how the command exited. */
   readonly said: string
 }
 

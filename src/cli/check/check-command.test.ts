@@ -173,7 +173,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     ['knossos/mutex-bad/etcd.edn', ['--model', 'lock'], 1],
     ['elle/bank.edn', ['--model', 'bank'], 0],
     ['elle/bank-negative-balances.json', ['--model', 'bank'], 1],
-    // It has no read, so the history cannot decide the question.
+    // This history contains no read, so the verdict is unknown (exit code 2).
     ['elle/counter.edn', ['--model', 'counter'], 2],
     ['elle/set.edn', ['--model', 'set'], 0],
     ['elle/set_full.edn', ['--model', 'set-full'], 1],

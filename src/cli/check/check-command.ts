@@ -130,7 +130,9 @@ function optionDescription({ description, argChoices, defaultValue }: Option): s
 /** A parser that bypasses Commander's validation: the checker rejects an unknown name and lists the known ones. */
 const asItIs = (text: string): string => text
 
-/** Merges the global options that apply to `dure check` into its own: only `--json` and `--consistency`. */
+/**
+ * Adds the global options `--json` and `--consistency` to the options of `dure check`. The others do not apply to it.
+ */
 function withGlobals(own: CheckOptions, command: Command): CheckOptions {
   const program = command.parent!
   const { json, consistency } = program.opts<GlobalOptions>()

@@ -31,7 +31,8 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
     { length: 200_000 },
     (_, i) => `{"process":${i},"type":"invoke","f":"add","value":1}`,
   )
-  // A negative limit, which also cancels out the base amount of memory that every thread gets.
+  // Every thread gets a base amount of memory on top of its limit. A negative limit offsets that amount, so that the
+  // thread runs out of memory.
   const { result, history } = await runCheck(job(many.join('\n'), -230 * MIB), never)
   expect(result).toMatchObject({
     verdict: 'unknown',

@@ -2,7 +2,7 @@
 export interface Layout {
   /** The number of nodes with which the cluster was created. */
   readonly nodes: number
-  /** The current members, if membership has changed since. */
+  /** The current members, if membership has changed since the cluster was created. */
   readonly members?: readonly number[] | undefined
   /** Node i serves HTTP on `basePort + i - 1`. */
   readonly basePort: number

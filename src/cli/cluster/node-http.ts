@@ -46,8 +46,8 @@ export class NodeHttp {
   }
 
   /**
-   * Sends a request to the node's HTTP API. Returns undefined instead of throwing if the response has the status
-   * `absent`.
+   * Sends a request to the node's HTTP API. `absent` is an HTTP status code, such as 404, for which to return undefined
+   * instead of throwing.
    */
   async #call(method: string, path: string, body?: unknown, absent?: number): Promise<unknown> {
     const url = `http://${this.#address}${path}`

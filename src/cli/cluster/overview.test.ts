@@ -26,7 +26,7 @@ test('a cluster whose nodes are alike has no notices', () => {
 })
 
 test('nodes of different versions are named, the oldest first', () => {
-  // The first release does not report whether replicas differ.
+  // The 0.1.0 nodes omit `copiesDiffer`, because that release does not report whether replicas differ.
   const nodes = [
     running(1, '0.10.0', false),
     running(2, '0.1.0'),

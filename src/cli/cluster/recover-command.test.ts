@@ -83,7 +83,8 @@ test.for(['this', 'an earlier'])(
     await before.close()
     if (release === 'this') await recoverNode(directory, 'embedded-recovered')
     else {
-      // It renamed the cluster, and left the placement of the keyspace as it was.
+      // Simulate a recovery by an earlier release, which renamed the cluster but did not update the keyspace's replica
+      // placement.
       const { clusterId, nodeId } = await inspectNode(directory)
       const renamed = { clusterId: 'embedded-recovered', nodeId, formerClusterIds: [clusterId] }
       writeFileSync(join(directory, 'identity'), encodeIdentity(renamed))

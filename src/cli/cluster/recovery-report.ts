@@ -5,8 +5,8 @@ import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 
 /**
- * Renders a table of what each node holds of the keyspaces that are not stored in the main Raft log: one row per
- * keyspace, and one column per node.
+ * Renders a table that shows how much of each keyspace (row) each node (column) holds. It covers only the keyspaces
+ * that are stored outside the main Raft log.
  */
 export function renderHoldings(
   reports: readonly DirectoryReport[],

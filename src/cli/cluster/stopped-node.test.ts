@@ -18,7 +18,7 @@ beforeEach(async () => {
 
 afterEach(() => rmSync(directory, { recursive: true }))
 
-/** An embedded store's cluster id, which is the only kind that this test can reopen. */
+/** The id of the recovered cluster. It has the form of an embedded store's id, so that `openDirectory` accepts it. */
 const NAME = 'embedded-anew'
 
 async function expectAll(): Promise<void> {
@@ -50,7 +50,7 @@ test('what is recovered belongs to the new cluster only, holds everything, and b
   expect(after).toMatchObject({ clusterId: 'other', nodeId: 1, membership: { voters: [1], learners: [] } })
   expect(after.lastIndex).toBeGreaterThan(before.lastIndex + 999_999_999)
   expect(after.lastTerm).toBeGreaterThan(before.term)
-  // Recover again, with an id under which this test can open it.
+  // Recover again with an embedded store's id, so that this test can open the directory.
   await recoverNode(directory, NAME)
   await expectAll()
 })

@@ -375,7 +375,7 @@ function showWhatNext(
   )
 }
 
-/** Dims the explanation of an example, which follows the last two spaces. */
+/** Dims the explanation in an example line: the text after the last double space. */
 function quietMeaning(line: string, style: (tone: 'quiet', text: string) => string): string {
   const at = line.lastIndexOf('  ')
   return at <= 2 ? line : `${line.slice(0, at)}  ${style('quiet', line.slice(at + 2))}`

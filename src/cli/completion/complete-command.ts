@@ -58,7 +58,9 @@ function completeNodes(complete: Complete): void {
   for (const node of membersOf(layout)) complete(String(node), `node ${node}`)
 }
 
-/** Offers the entries of the directory in the last word, because the shell script does not complete paths itself. */
+/**
+ * Completes the path that the user is typing by listing its directory. The shell script does not complete paths itself.
+ */
 function completePaths(complete: Complete): void {
   const last = process.argv.at(-1) ?? ''
   const word = last.includes('=') ? last.slice(last.indexOf('=') + 1) : last

@@ -8,7 +8,7 @@ import { Survey } from './survey.ts'
 const QUIET_MS = 500
 
 export interface CopyOptions {
-  /** The source, for messages. */
+  /** The name of the source store in messages. */
   readonly name: string
   /** Advice for the error message if the source has no rows. */
   readonly emptyAdvice: string

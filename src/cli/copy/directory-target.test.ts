@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.restoreAllMocks())
 afterAll(() => rmSync(root, { recursive: true, force: true }))
 
-/** Presses Ctrl-C once ten pages are in the target. */
+/** Runs a copy, and simulates Ctrl-C once ten large values (`pages`) have been written to the target. */
 async function interruptedCopy(from: string, to: string, ...flags: readonly string[]): Promise<void> {
   const { add } = ResumingSeeder.prototype
   const interrupt = new AbortController()

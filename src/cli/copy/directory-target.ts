@@ -80,8 +80,8 @@ async function fill(
 }
 
 /**
- * Whether a row is part of the checksum that verifies the copy. Registrations of service instances are not, because the
- * copy drops them (see `Isolation`), including those with a TTL.
+ * Whether a row is part of the checksum that verifies the copy. Service registrations are excluded, because the copy
+ * drops them all, even those with a TTL (see `Isolation`).
  */
 const isVerified = (row: Row): boolean => isApplicationRow(row) && internalSpaceOf(row.key) !== '+service'
 

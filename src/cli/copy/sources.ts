@@ -94,8 +94,8 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
 }
 
 /**
- * Rejects a store whose key prefix is nested inside the given one. Its keys would keep a part of their prefix, so its
- * programs would find no data in the target.
+ * Refuses a copy because the requested etcd prefix contains a store with a longer key prefix. The copy strips only the
+ * requested prefix, so that store's programs would not find their keys in the target.
  */
 function refuseNested(keyPrefix: string, nestedPrefix: string): never {
   const [asked, found] = [JSON.stringify(keyPrefix), JSON.stringify(nestedPrefix)]

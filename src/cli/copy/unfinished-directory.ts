@@ -53,9 +53,9 @@ function isRunning(pid: number): boolean {
 }
 
 /**
- * Marks the directory as being written by this process. The tables of an interrupted attempt are kept if they hold the
- * same Raft groups and none is at a later log index than this attempt, because a table's index never goes back. Their
- * rows need no check: `ResumingSeeder` corrects them.
+ * Marks the directory as being written by this process, and decides whether to reuse the storage tables of an
+ * interrupted attempt. They are reused if they hold the same Raft groups and no table's log index is ahead of this
+ * attempt's, because an index cannot be lowered. Their rows need no check: `ResumingSeeder` corrects them.
  */
 export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): void {
   writeFileSync(join(staging, OWNER_NAME), String(process.pid), { flush: true })

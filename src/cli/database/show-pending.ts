@@ -33,8 +33,9 @@ const meanings: Readonly<Record<PendingTransaction['state'], string>> = {
 }
 
 /**
- * `dure database pending`: lists unfinished two-phase transactions. Named databases are queried too, which finds
- * prepared transactions that the store does not know about. `--finish` resolves those that can be resolved.
+ * `dure database pending`: lists unfinished two-phase transactions. It also queries the databases given on the command
+ * line, to find prepared transactions that the store does not know about. `--finish` resolves the transactions where
+ * possible.
  */
 export async function showPending(
   context: CommandContext,

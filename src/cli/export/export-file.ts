@@ -53,7 +53,7 @@ export async function isStream(path: string, overwrite: boolean): Promise<boolea
 export const writeStream = (path: string, chunks: AsyncIterable<string | Uint8Array>): Promise<void> =>
   explained(path, 'check the program that reads it', () => pipeline(chunks, createWriteStream(path)))
 
-/** Runs `write` on a file with another name, and renames it to `path` only when it is complete and on disk. */
+/** Runs `write` on a temporary file, and renames that file to `path` only when it is complete and on disk. */
 export function writeAtomically<Result>(
   path: string,
   write: (file: FileHandle) => Promise<Result>,

@@ -14,7 +14,10 @@ interface MeasureOptions {
   readonly onProgress: (done: number, all: number) => void
 }
 
-/** Simulates every kind of keyspace with every workload, on all cores. Returns the cells row by row. */
+/**
+ * Simulates every kind of keyspace with every workload, on all cores. Returns the cells of the guarantees table, row by
+ * row.
+ */
 export async function measureGuarantees({
   seeds,
   signal,

@@ -67,7 +67,7 @@ test('records with the same key share a write and hold up no others', async () =
   })
   const pairs = numbered(640, (i) => `user-${Math.floor(i / 2)}`)
   expect(await importRecords(store, pairs, options)).toEqual({ records: 640, keys: 320, isExact: true })
-  // A batch boundary may split a pair.
+  // Allow one extra commit, because two records with the same key may fall into different batches.
   expect(commits).toBeLessThanOrEqual(320 / 64 + 1)
   expect((await contents(inner))['user-7']).toEqual({ id: 'user-7', i: 15 })
 })
@@ -107,7 +107,7 @@ test('what stops half way says how much is written, and again completes it', asy
   let commits = 0
   const store = replaceCalls(inner, {
     commit: (transaction, call) => {
-      // This call changed nothing, but earlier calls did.
+      // The error's "Nothing was changed" is true only of this commit: earlier commits have written records.
       if (++commits === 4) throw new DureError('disk', 'the disk is full. Nothing was changed')
       if (commits === 3) throw new DureError('closed', 'the node is gone', { outcome: 'unknown' })
       return inner.commit(transaction, call)

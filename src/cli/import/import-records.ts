@@ -20,7 +20,7 @@ export interface ImportOptions {
   readonly keyspace: string
   /** Maximum number of records in flight. */
   readonly concurrency: number
-  /** The kind of keyspace to import into (default: one with a leader). */
+  /** How to write to the target keyspace. The default is for keyspaces that have a leader. */
   readonly target?: ImportTarget
   readonly ttlMs?: number | undefined
   /** Keeps only the first of a key's concurrent values. */
@@ -104,7 +104,7 @@ function toWrite(record: FileRecord, target: ImportTarget, options: ImportOption
       )
     target.check({ key, value, siblings })
     const operation = { kind: 'put', key, value, ...(ttlMs !== undefined && { ttlMs }) } as const
-    // Latin-1 gives distinct strings also for keys that are not UTF-8.
+    // Decode the key as Latin-1, so that different keys give different strings even if they are not valid UTF-8.
     return { key: Buffer.from(key).toString('latin1'), operation, siblings }
   } catch (error) {
     if (!(error instanceof DureError)) throw error

@@ -89,7 +89,8 @@ function crdtTarget(store: KeyValueStore, type: ValueType, replicas: number): Im
     write: async (batch, options) => {
       const { key, value, ttlMs } = batch[0]!.operation
       if (ttlMs !== undefined) throw new DureError('unsupported', `a ${type} cannot expire: omit --ttl`)
-      // Read every replica: a read that missed an earlier import would add its amount again.
+      // Read from every replica. If the read missed an earlier import, the imported amount would be added to the
+      // counter twice.
       const found = await store.get(key, { ...options, read: replicas })
       const [wanted, current] = [JSON.parse(text(value)), found.value && JSON.parse(text(found.value))]
       const changes = type === 'counter' ? counterChanges(wanted, current) : setChanges(wanted, current)
@@ -114,7 +115,7 @@ const counterChanges = (wanted: number, current: number | undefined): ValueChang
   wanted === current ? [] : [['add', wanted - (current ?? 0)]]
 
 function setChanges(wanted: readonly Element[], current: readonly Element[] | undefined): ValueChange[] {
-  // Only a change creates a key, so an empty set is created by adding an element and deleting it.
+  // A set's key does not exist until its first update, so create an empty set by adding an element and deleting it.
   if (current === undefined && wanted.length === 0)
     return [
       ['add', ''],

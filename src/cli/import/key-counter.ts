@@ -11,7 +11,7 @@ export class KeyCounter {
   #keys = 0
   readonly #exactMax: number
 
-  /** A million keys take 16 MiB. */
+  /** `exactMax` is the number of keys that are counted exactly. The default, about a million, needs 16 MiB. */
   constructor(exactMax = 1 << 20) {
     this.#exactMax = exactMax
     this.#slots = new Float64Array(2 * exactMax)

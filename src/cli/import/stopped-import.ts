@@ -14,7 +14,7 @@ export interface Progressed {
  * written.
  */
 export function stoppedImport(error: unknown, { written, unconfirmed }: Progressed): unknown {
-  // Any other error is a bug, and is reported unchanged.
+  // An error that is not a `DureError` indicates a bug, and is reported unchanged.
   if (!(error instanceof DureError)) return error
   const isUntouched = written === 0 && unconfirmed === 0
   const perhaps = unconfirmed > 0 ? `, and perhaps ${formatCount(unconfirmed)} more` : ''

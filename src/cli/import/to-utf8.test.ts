@@ -35,7 +35,7 @@ test.for([
   ['ZIP', Buffer.from('PK\x03\x04'), 'a.jsonl is a ZIP archive or a spreadsheet'],
   ['half a UTF-16 file', utf16le.subarray(0, 21), 'a.jsonl begins as UTF-16, but not all of it is'],
   ['Windows-1252', Buffer.from('{"id":"Zo\xeb"}', 'latin1'), 'record 1 of a.jsonl is not UTF-8 text'],
-  // The last byte of the letter 表 is a backslash there.
+  // In Shift JIS, the last byte of the character 表 is 0x5c, an ASCII backslash.
   ['Shift JIS', Buffer.from('{"id":"\x95\x5c"}\n', 'latin1'), 'record 1 of a.jsonl is not UTF-8 text'],
   ['a file cut in a letter', Buffer.from(json).subarray(0, 21), 'it ends in the middle of record 1'],
 ] as const)('%s is refused by name', async ([_, bytes, message]) => {

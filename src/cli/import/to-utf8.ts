@@ -50,8 +50,8 @@ function decoderFor(encoding: string): TextDecoder {
 }
 
 /**
- * Returns undefined for UTF-8. If the file starts with an ASCII character, zero bytes reveal the encoding even
- * without a byte order mark.
+ * Returns a decoder if the file is in UTF-16, or undefined for UTF-8. Even without a byte order mark, UTF-16 is
+ * detected if the file starts with an ASCII character, because one of that character's two bytes is zero.
  */
 function utf16Decoder(beginning: Uint8Array, source: string): TextDecoder | undefined {
   const refuse = (found: string, advice: string): never => {

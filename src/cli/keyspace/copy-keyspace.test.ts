@@ -15,7 +15,7 @@ const store = await openDirectory(directory)
 const dure = new Dure(store)
 const HOUR_MS = 3_600_000
 const call = { timeoutMs: 60_000 }
-/** The commands close their store, and the tests share this one. */
+/** A proxy that ignores `close`. Each command closes its store, but all tests share this one. */
 const shared = new Proxy(store, {
   get(_, name) {
     if (name === 'close' || name === Symbol.asyncDispose) return async () => {}
@@ -98,7 +98,7 @@ test('TTLs are kept through every kind that has them, and their loss is named', 
   const keys = dure.keyspace('ttl')
   await keys.put('permanent', 0, call)
   for (const hours of [1, 2, 3]) await keys.put(`k${hours}`, hours, { ...call, ttlMs: hours * HOUR_MS })
-  // An earlier run left this key without its TTL, and one whose original has expired.
+  // Simulate leftovers of an earlier copy: `k1` lacks its TTL, and `gone` has since expired in the source.
   await dure.keyspace('ttl-split').put('k1', 1, call)
   await dure.keyspace('ttl-back').put('gone', 1, { ...call, ttlMs: 59_000 })
   const names = ['ttl', 'ttl-split', 'ttl-primary', 'ttl-back']

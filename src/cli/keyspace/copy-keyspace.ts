@@ -218,7 +218,7 @@ async function survey(source: Side, target: Side): Promise<Digest> {
   )
 }
 
-/** Writes the keys that the target lacks, and counts them and the keys with a TTL. */
+/** Writes the keys that the target lacks. Returns how many keys were written, and how many keys have a TTL. */
 async function transfer(
   source: Side,
   target: Side,

@@ -274,7 +274,7 @@ function addList(text: string, before: Readonly<Record<string, readonly string[]
   return { ...before, [name]: commaList(beginnings) }
 }
 
-/** Commander parser that extracts the delimiter from `until /`. */
+/** Commander parser for an option value such as `until /`. Returns the delimiter character. */
 function untilPart(text: string): string {
   const [, character] = /^until (\S)$/.exec(text) ?? []
   if (character === undefined)

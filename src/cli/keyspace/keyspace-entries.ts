@@ -107,7 +107,7 @@ export function missingParts(entry: Entry, other: Entry | undefined): readonly U
 /** Converts bytes to a string for use as a map key. Different bytes always give different strings. */
 export const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
-/** The time that a key has left, within the limits of a TTL. Undefined if it is permanent. */
+/** The key's remaining TTL, clamped to the allowed range. Undefined if the key does not expire. */
 export function ttlMsOf({ deadlinesMs }: Side, { key }: Entry): number | undefined {
   const deadlineMs = deadlinesMs.size === 0 ? undefined : deadlinesMs.get(characters(key))
   if (deadlineMs === undefined) return undefined
@@ -123,7 +123,7 @@ export async function writeEntry(
   const key = concatBytes([keyspacePrefix(name), entry.key])
   if (shape === 'counter' || shape === 'set') {
     const changes = entry.parts.map((part): ValueChange => ['add', JSON.parse(text(part))])
-    // Only a change creates a key, so an empty set is created by adding an element and removing it.
+    // A set's key does not exist until its first update, so create an empty set by adding an element and removing it.
     await store.update!(
       key,
       changes.length > 0

@@ -15,13 +15,16 @@ import { characters } from './keyspace-entries.ts'
 export interface Expiries {
   /** When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. */
   readonly deadlinesMs: Map<string, number>
-  /** Whether keys are attached to leases. PostgreSQL and etcd report only that the store has live leases. */
+  /**
+   * Whether some keys might be attached to leases. For PostgreSQL and etcd, it is known only whether the store has any
+   * live lease.
+   */
   mayHaveLeases: boolean
 }
 
 /**
- * Reads the TTLs of some keyspaces from a snapshot of the whole store, because no read of a key returns its TTL. Undefined
- * with `--connect`: a cluster serves snapshots only over HTTP.
+ * Reads the TTLs of the keys in the given keyspaces. It uses a snapshot of the whole store, because ordinary reads do
+ * not return TTLs. Returns undefined with `--connect`, which gives no HTTP address from which to download a snapshot.
  */
 export async function readExpiries(
   store: KeyValueStore,

@@ -15,8 +15,8 @@ import { withMembers } from '../with-members.ts'
 const POLL_MS = 200
 const REPORT_INTERVAL_MS = 10_000
 /**
- * How long to wait for a leaderless partition to elect a leader, without which it cannot move. It is far longer than a
- * normal election.
+ * How long to wait for a partition to elect a leader, which it needs in order to move. This is far longer than a normal
+ * election takes.
  */
 const LEADERLESS_MS_MAX = 30_000
 

@@ -43,7 +43,7 @@ function remove(
   return withStore(context, options, `keyspace ${action}`, async (store) => {
     await refuseIfLinked(store, name, action, call)
     if (!(await keyspaceExists(store, name, call))) {
-      // An ordinary keyspace without keys is already clear.
+      // A missing keyspace is a failure only for `delete`. For `clear`, it counts as already empty.
       if (action === 'delete') context.exitCode = exitCodes.no
       if (options.json) return writeJson(context, { name, [result]: false })
       return say(context, `nothing to ${action}: the keyspace ${name} has no keys and no settings`)

@@ -148,7 +148,7 @@ async function requireOriginalGone(
   [copy, peer]: readonly [Side, Side],
   options: ChangeOptions,
 ): Promise<void> {
-  // No check is needed unless only `copy` was restored from a backup: two restored clusters may be linked.
+  // Check only if `copy` was restored from a backup and `peer` was not. Linking two restored clusters is allowed.
   if (copy.link?.restoredVersion === undefined || peer.link === undefined || isRestored(peer)) return
   const { name } = copy.cluster
   const { addresses } = peer.link.paused ?? peer.link

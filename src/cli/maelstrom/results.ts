@@ -13,8 +13,8 @@ function statisticsOf({ result }: MaelstromRun): Readonly<Record<string, unknown
 }
 
 /**
- * Quantiles of the time from when a set element or broadcast message was acknowledged or first read until every read
- * included it.
+ * Quantiles of the propagation delay of a set element or broadcast message. The delay starts when the item is
+ * acknowledged or first read, and ends when every read includes it.
  */
 export function spreadLatency(run: MaelstromRun): Quantiles | undefined {
   return statisticsOf(run)?.stableLatencyMs as Quantiles | undefined

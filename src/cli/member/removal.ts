@@ -29,7 +29,8 @@ export async function whileHandingOver(
   remove: () => Promise<Removal>,
 ): Promise<Removal> {
   const sayWaiting = waitingNotice(context, node)
-  // The deadline can pass before the response "still handing over" arrives, so one plain timeout is tolerated.
+  // Also retry after a `timeout`, because the deadline can pass before the "still handing over" response arrives. Give
+  // up after two such timeouts in a row.
   for (let mayTimeOut = true; ; sayWaiting()) {
     try {
       return await remove()

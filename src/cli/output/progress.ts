@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 
-/** Minimum time between updates: redraws on a terminal, and lines elsewhere. */
+/** The minimum time between progress updates on a terminal. `LINE_INTERVAL_MS` applies to other outputs. */
 const REDRAW_INTERVAL_MS = 100
 const LINE_INTERVAL_MS = 5_000
 

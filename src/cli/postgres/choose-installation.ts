@@ -19,9 +19,10 @@ export interface Installation {
 }
 
 /**
- * Chooses the first PostgreSQL that can open the data. `scratch` is a directory that outlives the server.
+ * Chooses the first PostgreSQL installation that can open the data directory. `scratch` is a directory for temporary
+ * files, which must exist as long as the server runs.
  *
- * Errors: `unsupported` if there is none, `data-directory` if all have another major version than the data.
+ * Errors: `unsupported` if there is no installation, `data-directory` if none matches the data's major version.
  */
 export async function chooseInstallation(
   { path, major }: Pick<DataDirectory, 'path' | 'major'>,

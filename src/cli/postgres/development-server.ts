@@ -80,7 +80,10 @@ export async function startServer(options: ServerOptions): Promise<DevelopmentSe
 const isReady = ({ server }: DataDirectory, { pid }: ChildProcess): boolean =>
   server !== undefined && server.pid === pid && server.isReady
 
-/** Runs `initdb` under a temporary name, so that an interrupted first start leaves no partial database. */
+/**
+ * Runs `initdb` in a temporary directory and then renames it, so that an interrupted first start leaves no partial
+ * database.
+ */
 async function initialize(options: ServerOptions, password: string): Promise<void> {
   const { directory } = options
   const [dataName, passwordName] = [`${PGDATA}.new`, 'password.new']
@@ -101,13 +104,17 @@ async function initialize(options: ServerOptions, password: string): Promise<voi
 }
 
 /**
- * Under root, PostgreSQL runs as `nobody`, who may not be allowed to enter the directory's parents, such as `/root`.
- * It therefore inherits the directory as file descriptor 3.
+ * The path by which the server reaches a file in the data directory. If Dure runs as root, PostgreSQL runs as the user
+ * `nobody`, who might lack access to parent directories such as `/root`. The server then reaches the directory through
+ * inherited file descriptor 3.
  */
 const pathForServer = ({ path }: DataDirectory, name: string): string =>
   join(isRoot ? '/proc/self/fd/3' : path, name)
 
-/** Starts a program with a new log. `ended` resolves to a description of its exit. */
+/**
+ * Starts a PostgreSQL program, whose output overwrites the log file. `ended` resolves to a description of how the
+ * program exited.
+ */
 function launch(
   { directory, bin }: ServerOptions,
   name: 'initdb' | 'postgres',

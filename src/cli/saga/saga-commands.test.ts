@@ -84,7 +84,7 @@ test('an operator retries a saga, skips a step, and compensates the saga', async
   expect((await run('saga', 'skip', 'tour/o-1', 'payment', '--result', '"cash"')).code).toBe(0)
   await expect.poll(waitsFor).toEqual(['start'])
   expect((await run('saga', 'undo', 'tour/o-1', '--reason', 'rain')).code).toBe(0)
-  // While the step is being retried, a worker holds the saga.
+  // Poll, because `skip` fails while a worker has claimed the saga to retry the step.
   await expect.poll(async () => (await run('saga', 'skip', 'tour/o-1', 'ticket')).code).toBe(0)
   await expect(saga.result()).rejects.toThrow('the saga tour/o-1 was undone: rain')
   expect((await run('saga', 'undo', 'tour/o-1')).code).toBe(1)

@@ -50,7 +50,7 @@ test('a program that answers is listed until it ends, also while its database is
   await dure.close()
 })
 
-// Waits for ten seconds without a response.
+// This test is slow, because a program counts as hung only after ten seconds without a response.
 test('a program that hung is started again, although it then ends well', async () => {
   const [port] = await freePorts(1)
   const program = `let asked = 0; process.on('SIGTERM', () => process.exit(0))

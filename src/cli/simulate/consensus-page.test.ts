@@ -6,7 +6,10 @@ import { runInProcess } from '../testing/run-in-process.ts'
 
 const page = join(import.meta.dirname, '../../../docs/consensus.md')
 const example = /```text\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
-/** It runs a hundred seeds per protocol, so only `.ci/run` enables it. */
+/**
+ * Whether to skip a slow example. `dure compare` runs a hundred seeds per protocol, so it is tested only if
+ * `DURE_COMPARE` is set (see `test/suites/suites.ts`).
+ */
 const isLong = (command: string) => command === 'compare' && process.env.DURE_COMPARE === undefined
 
 test('the page shows the output of its commands; -u regenerates it', async () => {

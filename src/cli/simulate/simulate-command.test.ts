@@ -9,7 +9,7 @@ import { exitCodes } from '../exit-code.ts'
 import type { Shell } from '../shell.ts'
 import { addSimulateCommand } from './simulate-command.ts'
 
-/** The report of each seed in the next command. It replaces minutes of simulation. */
+/** A stub that returns the report for each seed. Tests set it to avoid minutes of real simulation. */
 let reportOf: (seed: number) => SeedReport
 
 async function simulate(...args: readonly string[]) {

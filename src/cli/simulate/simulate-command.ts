@@ -222,8 +222,8 @@ function nemesisList(text: string): FaultKind[] {
 }
 
 /**
- * The disabled faults: those in `--without`, and those not in `--nemesis`. Watches and leases are not faults, so
- * `--nemesis` does not disable them.
+ * Returns the disabled fault kinds: those listed in `--without`, and those missing from `--nemesis` if it is given.
+ * Watches and leases are not real faults, so only `--without` can disable them.
  */
 function leftOut({ without = [], nemesis }: SimulateOptions): readonly FaultKind[] {
   if (nemesis === undefined) return without

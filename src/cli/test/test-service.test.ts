@@ -113,7 +113,8 @@ describe('programs of your own', () => {
     await expect(childProcesses(command(process.execPath, '-e', 'process.exit(3)'))).rejects.toThrow(
       'web exited before it was ready (exit code 3)',
     )
-    // Keeps the child's complaint out of the test output: it inherits whatever `process.stderr` is when it is spawned.
+    // Keep the child's error message out of the test output. The child inherits `process.stderr`, so stub that while
+    // the child is spawned.
     const stderr = vi.spyOn(process, 'stderr', 'get').mockReturnValue('ignore' as never)
     const missing = childProcesses(command('/no/such/program'))
     stderr.mockRestore()

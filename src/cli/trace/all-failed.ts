@@ -12,7 +12,7 @@ export async function allFailed(node: NodeHttp): Promise<TracesJson> {
     const page = await node.traces({ only: 'errors', limit: String(PAGE), ...range })
     traces.push(...page.traces)
     if (page.traces.length < PAGE || toMs <= 0) return { ...page, traces }
-    // Pages overlap by a millisecond, because several traces may have started within it.
+    // Let pages overlap by a millisecond, so that traces that started in the same millisecond are not skipped.
     toMs = Math.min(Math.ceil(page.traces.at(-1)!.started_ms), toMs - 1)
   }
 }

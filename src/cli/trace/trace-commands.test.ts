@@ -23,7 +23,7 @@ const run = (...args: readonly string[]) =>
 const ID = '4bf92f3577b34da6a3ce929d0e0e4736'
 const text = (value: string) => ({ stringValue: value })
 
-/** `parent` and `id` are digits. */
+/** Builds the OTLP export of one span. `id` and `parent` are single digits, which are repeated to form the span ids. */
 function exported(service: string, id: string, parent: string, rest: object) {
   const span = {
     ...{ traceId: ID, spanId: id.repeat(16), parentSpanId: parent.repeat(16), kind: 2 },

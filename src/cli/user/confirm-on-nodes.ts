@@ -10,7 +10,8 @@ const WAIT_MS_MAX = 2_000
 const POLL_MS = 20
 
 /**
- * How to detect that a node has applied a change: it has reached the log entry, or it accepts the caller's new token.
+ * How to detect that a node has applied a change to a user: either the node has applied the log up to `version`, or it
+ * accepts the new `token`.
  */
 export type Evidence = { readonly version: Version } | { readonly token: string }
 

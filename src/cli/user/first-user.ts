@@ -7,7 +7,10 @@ import { newToken, printUser } from './manage-users.ts'
 
 const roles = ['administrator']
 
-/** Prints a token, and writes the file with which the nodes of a new cluster recognize it. */
+/**
+ * Creates and prints a token for the first user of a new cluster. Writes the token's fingerprint to a file, which the
+ * nodes use to recognize the token.
+ */
 export async function writeFirstUser(
   context: CommandContext,
   name: string,

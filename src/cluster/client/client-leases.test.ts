@@ -94,7 +94,7 @@ test('a process that was paused beyond its lease sends nothing with it any more'
   const lease = await take()
   process.pause()
   passMs(TTL_MS + 1_000)
-  // Checked before any timer has fired.
+  // The process is still paused, so the lease must detect its expiry without any timer having fired.
   expect(lease.signal.aborted).toBe(true)
   await expect(store.put(key, value, { lease })).rejects.toMatchObject({
     code: 'lease-lost',

@@ -216,8 +216,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Handles a keyspace that was split into partitions, while still empty, after the watch `before` began. Returns a
-   * watch that replaces `before` and reads every partition from its beginning.
+   * Handles an empty keyspace that was split into partitions while the watch `before` was open. Returns a replacement
+   * watch, which reads every partition from its beginning.
    */
   async #watchFromSplit(
     name: string,
@@ -364,8 +364,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Whether the cluster can read several partitions from one snapshot. A node that reports a protocol version without
-   * partitions is merely lagging, so its response is ignored.
+   * Whether the cluster can read several partitions from one snapshot. If the node reports a protocol version too old
+   * to have partitions at all, the node must be lagging, and support is assumed.
    */
   async #supportsSnapshotReads(options: CallOptions): Promise<boolean> {
     const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))

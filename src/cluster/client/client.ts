@@ -37,7 +37,7 @@ import type { Transport } from './transport.ts'
 import { type WatchEvents, WatchStream } from './watch-stream.ts'
 
 export interface AcknowledgedTransaction extends Transaction {
-  /** See `WriteOptions`. */
+  /** The number of nodes that must store the write before it is acknowledged. See `WriteOptions`. */
   readonly acknowledge?: number
   readonly requirements?: WriteRequirements
 }

@@ -110,8 +110,8 @@ export class GroupStore implements KeyValueStore {
   readonly #run: RunCall = (...call) => this.#call(...call)
   readonly #partition: PartitionSupport | undefined
   /**
-   * The level sent for reads that name none: `strong`, which all node versions understand, until a keyspace refuses it.
-   * That refusal proves that all nodes support `own` (the keyspace's default level).
+   * The default consistency level of reads. It starts as `strong`, which every node version understands, and becomes
+   * `own` (each keyspace's default) once a keyspace refuses `strong`. That refusal proves that all nodes support `own`.
    */
   #usualLevel: 'strong' | 'own' = 'strong'
 
@@ -221,7 +221,7 @@ export class GroupStore implements KeyValueStore {
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd
         : readRange
-    // Hints need a known protocol version. Only the `valueBytesMax` hint saves enough to justify requesting it.
+    // Optimization hints need a recent protocol version. Only `valueBytesMax` is worth a request to check the version.
     if (options.valueBytesMax !== undefined) await this.#protocol.reaches(CLAIMS_VERSION, options)
     const sendsHints = this.#protocol.hasReached(CLAIMS_VERSION)
     const level = this.#usualLevel
@@ -239,7 +239,7 @@ export class GroupStore implements KeyValueStore {
     return { ...options, consistency: plainLevel(options) ?? this.#usualLevel }
   }
 
-  /** Returns true, and defaults to the keyspace's own read level, if a leaderless keyspace refused our default. */
+  /** If a leaderless keyspace refused the default read level (`strong`), switches to `own` and returns true. */
   #learnsLevel(error: unknown, level: 'strong' | 'own', options: ReadOptions): boolean {
     const isRefused = error instanceof DureError && error.code === 'unsupported'
     if (!isRefused || plainLevel(options) !== undefined || level === 'own') return false
@@ -394,7 +394,7 @@ export class GroupStore implements KeyValueStore {
     return result
   }
 
-  /** Returns a check for whether a read missed a committed transaction. Eventual reads may be stale, so skip it. */
+  /** Returns a function that detects if a read missed a committed transaction. Eventual reads are not checked. */
   #isOld(options: ReadOptions): IsOld {
     const { signal, timeoutMs } = options
     const partition = this.#partition

@@ -25,8 +25,8 @@ export const departureRequest = (action: 'drain' | 'undo' | 'report', node: numb
 
 export interface MemberCallOptions {
   /**
-   * The timeout (default 5,000). A change that must wait for another change, or for a learner, is retried
-   * until then.
+   * The timeout (default 5,000). A membership change is retried for this long while another change is in progress or a
+   * learner is catching up.
    */
   readonly timeoutMs?: number
 }

@@ -21,7 +21,7 @@ type PagedOptions = RangeOptions &
     readonly sendsHints?: boolean
   }
 
-/** Read options with the consistency level that is sent. */
+/** Read options in which `consistency` has been resolved to the level that is sent to the node. */
 export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
   readonly consistency: Consistency
 }
@@ -53,8 +53,8 @@ export async function* readRange(
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
-  // Keep this read's snapshot alive by rereading the first row of the range. That row is never the last one, whose read
-  // would make the node release the snapshot.
+  // Keep this read's snapshot alive by rereading the first row of the range. A node releases a snapshot after serving
+  // its last row, but that cannot happen here: a range with an open snapshot has more than one row.
   const leaveViews = views?.add(() => {
     if (snapshot === 0) return
     const first = { from: range.from, to: range.to, limit: 1 }

@@ -21,8 +21,9 @@ export interface RenewedLease {
 }
 
 /**
- * The time until which a lease is certain to exist, if it was granted or renewed by a request sent at
- * `sentMs`. The cluster starts counting later. One percent is subtracted for clock drift.
+ * The time until which a lease is certain to exist, if it was granted or renewed by a request sent at `sentMs`.
+ * Counting from `sentMs` is safe, because the cluster starts the TTL only after the request arrives. One percent of the
+ * TTL is subtracted for clock drift.
  */
 export const aliveUntil = (sentMs: number, ttlMs: number): number => sentMs + ttlMs * 0.99
 

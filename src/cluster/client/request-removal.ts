@@ -11,7 +11,10 @@ const TIMEOUT_MS = 5_000
 const UPGRADE_MS_MAX = 2_000
 const POLL_MS = 100
 
-/** Sends a removal request. Throws `unsupported` unless every member of the cluster understands it. */
+/**
+ * Sends a request to clear or delete a keyspace. Throws `unsupported` unless every cluster member supports such
+ * requests.
+ */
 export async function requestRemoval(
   runtime: Runtime,
   client: Client,

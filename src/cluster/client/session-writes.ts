@@ -22,7 +22,7 @@ export interface WriteSequence {
 }
 
 export interface SessionWrite {
-  /** See `WriteOptions`. */
+  /** The number of nodes that must store the write before it is acknowledged. See `WriteOptions`. */
   readonly acknowledge?: number
   readonly requirements?: WriteRequirements
   /** Builds the write's command with the given session and sequence number. It is called again for each attempt. */

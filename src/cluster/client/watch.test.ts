@@ -48,7 +48,7 @@ beforeEach(() => {
 const passMs = (ms: number): void => world.run({ untilMs: world.nowMs + ms })
 const lost = errorResponse('unavailable', 'lost', { retryable: true })
 
-/** One put in each entry. */
+/** Builds a watch message with one put at each of the given log indexes. */
 function batch(
   sequence: number,
   indexes: readonly number[],
@@ -73,7 +73,7 @@ function subscription(): ScriptedWatch {
   return watch
 }
 
-/** A watch from entry 10 that a node has accepted. */
+/** Opens a watch from log index 10, and simulates a node accepting it. */
 function opened(): Watch {
   const watch = store.watch(everything, { from: cursorOf(position(10)) })
   subscription().received(...batch(1, [], position(10)))

@@ -6,7 +6,7 @@ export type HeaderList = readonly (readonly [string, string])[]
 export interface StoredResponse {
   readonly status: number
   readonly headers: HeaderList
-  /** The headers of earlier middleware that the handler removed. */
+  /** The names of the headers that were set by earlier middleware and then removed by the handler. */
   readonly removed?: readonly string[] | undefined
   readonly body: Uint8Array
 }
@@ -46,8 +46,9 @@ const valuesOf = (headers: HeaderList, wanted: string): string[] =>
   headers.filter(([name]) => name === wanted).map(([, value]) => value)
 
 /**
- * Reduces a response to what the handler contributed. The `earlier` headers come from middleware that runs again for a
- * retry, and may then set other values, such as another CORS origin or request id.
+ * Strips the `earlier` headers, which middleware set before the handler ran, from a response. They are not stored
+ * because that middleware runs again for a retry and may set different values, such as another CORS origin or request
+ * id.
  */
 export function withoutEarlierHeaders(response: StoredResponse, earlier: HeaderList): StoredResponse {
   const removed = [...new Set(earlier.map(([name]) => name))].filter((name) => {

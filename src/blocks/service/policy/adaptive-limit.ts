@@ -11,7 +11,7 @@ const WINDOW_MS = 100
  * first window alone would underestimate it.
  */
 const WARM_UP_WINDOWS = 4
-/** How many times the baseline (no-load) latency the measured latency may be before it counts as overload. */
+/** The dependency counts as overloaded when its latency exceeds the baseline (no-load) latency by this factor. */
 const TOLERANCE = 1.5
 const STANDARD_ERRORS = 2.5
 /** The smoothing factors of the baseline latency: how far one measurement window moves it down, or up. */
@@ -48,7 +48,10 @@ export class AdaptiveLimit {
   #windowStartMs = Number.NEGATIVE_INFINITY
   #calls = 0
   #failures = 0
-  /** Sums of log latencies and of their squares. A few outliers, such as cache misses, must not look like queueing. */
+  /**
+   * The sum of the logarithms of this window's latencies; `#squares` is the sum of the squared logarithms. Using
+   * logarithms keeps a few outliers, such as cache misses, from looking like overload.
+   */
   #logs = 0
   #squares = 0
   #peakInFlight = 0

@@ -20,14 +20,15 @@ export class Baseline {
   /** The number of consecutive abnormal values while no anomaly is reported, or of normal values while one is. */
   #streak = 0
 
-  /**
-   * `toleranceOf` returns, for a baseline, how far a value may always deviate from it without counting as an anomaly.
-   */
+  /** `toleranceOf(baseline)` returns a tolerance: a value within that distance of the baseline is never an anomaly. */
   constructor(toleranceOf: (baseline: number) => number) {
     this.#toleranceOf = toleranceOf
   }
 
-  /** Records a value. Returns the baseline when an anomaly starts, and undefined otherwise, also while it lasts. */
+  /**
+   * Records a value. Returns the baseline if a new anomaly is detected. Otherwise returns undefined, even during an
+   * ongoing anomaly.
+   */
   add(value: number): number | undefined {
     const baseline = this.#sorted[this.#sorted.length >> 1] ?? 0
     const distance = Math.abs(value - baseline)

@@ -1,6 +1,6 @@
 /**
- * The retry tokens that each call adds to the budget; a retry costs one. A service that is down therefore gets 1.2
- * times its normal load, instead of three times with three attempts per call.
+ * The number of tokens that each call adds to the retry budget. A retry costs one token, so a service that is down gets
+ * 1.2 times its normal load. Without a budget, three attempts per call would triple the load.
  */
 const PER_CALL = 0.2
 /** The retries per second that are always allowed, so that calls to a rarely used service can be retried too. */

@@ -112,7 +112,7 @@ function jsonSchemaOf(
       })
       return JSON.stringify(json)
     } catch (err) {
-      // The input side may still be convertible.
+      // The schema's output type could not be converted, so try its input type.
       if (side === 'output') continue
       const where = `topic ${topic}`
       logOf(context).warnOnce(

@@ -30,9 +30,11 @@ interface Target {
 }
 
 /**
- * One pass over a part of the log that reloads backlogs: the unfinished events that did not fit into the in-memory
- * queue (lane) of their key. It starts at the oldest backlog of a lane that is about to run empty, so that lanes that
- * are behind catch up with the others and can then share scans.
+ * Rereads part of the log to reload backlogs. A backlog is the unfinished events of one key that did not fit into that
+ * key's in-memory queue (lane).
+ *
+ * Among the lanes that are about to run empty, the scan starts with the one that is furthest behind. That lane thus
+ * catches up with the others, and can share later scans with them.
  */
 export class BacklogScan {
   readonly #buffer: EventBuffer

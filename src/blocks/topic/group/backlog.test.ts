@@ -28,7 +28,7 @@ const SMALL: GroupLimits = {
 }
 const FOREVER = { attempts: 1_000_000 }
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
-/** A key in the slot of the key `bad`. */
+/** A key that hashes to the same slot (virtual partition) as the key `bad`. */
 const NEIGHBOR = upTo(999)
   .map((i) => `good-${i}`)
   .find((key) => slotOf(key) === slotOf('bad'))!

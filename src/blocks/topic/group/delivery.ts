@@ -57,8 +57,8 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
 interface Attempt {
   readonly run: HandlerRun
   /**
-   * The version, at the start of the attempt, of the row that makes this member the owner of the event's slot (virtual
-   * partition). It is the attempt's fencing token.
+   * The attempt's fencing token: the version that the slot's owner row had when the attempt started. That row records
+   * which member owns the event's slot (virtual partition).
    */
   readonly owner: Comparison
   /** The number of commits that this attempt's handler has started, and whose outcome is still unknown. */

@@ -69,8 +69,9 @@ export class DoneRows {
   }
 
   /**
-   * Scans for one batch of done markers that are not remembered in memory and that the committed offset has passed, and
-   * deletes them. Returns false if the slot's owner row has changed, so that nothing was deleted.
+   * Deletes one batch of obsolete done markers: rows that mark single events as done, for events before the committed
+   * offset. It scans the store for the markers that are not tracked in memory. Returns false, and deletes nothing, if
+   * the slot's owner row has changed.
    */
   async sweep(
     store: KeyValueStore,

@@ -3,16 +3,18 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 
 /**
- * How long a slot (virtual partition) that must move to another member first stops starting handlers, so that the
- * running ones can finish.
+ * Before a slot (virtual partition) moves to another member, it pauses new handlers so that the running ones can
+ * finish. This is the length of the first such pause.
  */
 export const DRAIN_MS = 1_000
 
 /**
- * Drains a slot (virtual partition): brings it to a point where none of its handlers runs, so that it can be handed
- * over to another member. It pauses new handlers, but one that hangs must not stop the slot's other keys. So if the
- * pause is too short, the slot resumes until the handlers that were in flight have finished, and then pauses for twice
- * as long as they took.
+ * Drains a slot (virtual partition): waits until none of its handlers is running, so that it can be handed over to
+ * another member.
+ *
+ * Draining pauses new handlers, but only for a limited time, so that one hung handler cannot block the slot's other
+ * keys. If handlers are still running when the pause ends, the slot resumes work until those handlers finish. It then
+ * pauses again, for twice as long as they took.
  */
 export class Drain {
   readonly #runtime: BlockRuntime

@@ -29,7 +29,10 @@ export async function checkNoMembers(
 const refuseMembers = (rows: GroupRows): never =>
   refuseArgument(`the ${rows.where} has members`, 'stop the processes that subscribe to it first')
 
-/** Deletes all rows of a group without members, except for its dead letters. Returns false if there were none. */
+/**
+ * Deletes all of a group's rows except its dead letters. The group must have no members. Returns false if there was
+ * nothing to delete.
+ */
 export async function deleteGroup(
   store: KeyValueStore,
   rows: GroupRows,

@@ -91,8 +91,9 @@ export class GroupReader {
   }
 
   /**
-   * Whether to scan the log now for keys that are running out of buffered events. While other keys keep the handlers
-   * busy, the scan is put off until each of those has had about one turn, so that one scan serves many keys.
+   * Whether to rescan the log now for keys that are running out of buffered events. If other keys still have events
+   * ready, the scan waits for about one attempt per ready key. More keys run low meanwhile, and one scan then serves
+   * them all.
    */
   get #isScanDue(): boolean {
     const { buffer, readyKeys } = this.#dependencies

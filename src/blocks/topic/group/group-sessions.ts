@@ -10,8 +10,8 @@ import { SLOTS } from './group-rows.ts'
  */
 const ROWS_PER_MEMBER = SLOTS + 1
 /**
- * How many group members share the client's main session. The number is low so that most of the keys that its lease can
- * hold remain for the client's locks, elections and services.
+ * How many group members share the client's main session. A session's lease can hold only a limited number of keys, so
+ * this is low to leave most of them for the client's locks, elections and services.
  */
 const MEMBERS_ON_CLIENT_SESSION = 16
 /**

@@ -27,7 +27,7 @@ test('idle groups write nothing, make about three polls a second together, and g
     const reads = (['get', 'cursor', 'range', 'watch'] as const).map((method) => vi.spyOn(store, method))
     await sleep(IDLE_SECONDS * 1_000)
     expect(writes.flatMap(({ mock }) => mock.calls)).toEqual([])
-    // A poll is a cursor, a range read and a watch.
+    // Expect fewer than 4 membership polls per second. Each poll makes 3 store calls: `cursor`, `range` and `watch`.
     expect(reads.flatMap(({ mock }) => mock.calls).length / IDLE_SECONDS).toBeLessThan(3 * 4)
     await dure.topic<string>('orders').publish('next')
     await sleep(100)

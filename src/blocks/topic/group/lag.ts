@@ -10,8 +10,9 @@ import { StoredProgress } from './stored-progress.ts'
  */
 const EVENTS_MAX = 10_000
 /**
- * The maximum number of progress rows that are read to compute the lag. A group has more only while one key blocks its
- * offsets, and then a checkpoint already covers all but the latest rows.
+ * The maximum number of progress rows that are read to compute the lag. A group exceeds it only while a stuck key keeps
+ * its offsets from advancing. The unread rows matter little then, because a checkpoint covers all but the most recently
+ * finished events.
  */
 const ROWS_MAX = 10_000
 

@@ -14,8 +14,8 @@ interface LaneSchedulerOptions {
    */
   readonly attempt: (lane: Lane) => Promise<number | undefined>
   /**
-   * Applies the result of an attempt to the key's queue (lane). It is called synchronously with scheduling that queue
-   * again, so no other code sees the state in between.
+   * Applies the result of an attempt to the key's queue (lane). The scheduler calls this and reschedules the queue in
+   * one synchronous step, so no other code sees the state in between.
    */
   readonly applyOutcome: (lane: Lane, isDone: boolean) => void
   /** Returns the attempt counts of the event that waits for a retry in this key's queue (lane). */

@@ -23,13 +23,13 @@ import { GroupSessions } from './group-sessions.ts'
  */
 const POLL_MS = 5_000
 /**
- * The polling interval per group member in this client, used when the total exceeds `POLL_MS`. It limits a client with
- * many members to about 30 polls per second.
+ * The polling interval is this value times the number of group members in this client, but at least `POLL_MS`. That
+ * limits a client with many members to about 30 polls per second.
  */
 const POLL_MS_PER_MEMBER = 30
 /**
- * The polling interval per group member in this client, for groups that are not rebalancing. It can be longer, because
- * such a group needs action only after a change that the watch reports, or when the lease ends.
+ * While a group is not rebalancing, its polling interval is this value times the number of group members in this
+ * client. Such a group can poll rarely, because it needs to act only when the watch reports a change or the lease ends.
  */
 const STABLE_POLL_MS_PER_MEMBER = 300
 /**
@@ -108,11 +108,11 @@ export class Membership {
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   readonly #stablePollMsMax: number
-  /** Aborting it ends the wait between two membership polls early. */
+  /** Abort this controller to start the next membership poll early. */
   #waking = new AbortController()
   /**
-   * The last session in which a commit that joins the group or acquires slots had an unknown outcome. It is fenced off
-   * when this member leaves, so that the commit cannot apply afterwards.
+   * The latest session in which this member tried to join the group or acquire slots, and the commit's outcome was
+   * unknown. The session is fenced off when this member leaves, so that the commit cannot apply afterwards.
    */
   #sessionInDoubt: Session | undefined
 
@@ -137,7 +137,8 @@ export class Membership {
     this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
-      // The loop is inside the task so that only a poll with nothing left to change is reported as a success.
+      // Loop here, because `loop` would report success each time this callback returned. Only a poll that finds nothing
+      // left to change counts as a success, and `#pollAndWait` reports that itself.
       while (!signal.aborted) await this.#pollAndWait()
     })
   }

@@ -101,8 +101,8 @@ export class Slot {
     for (const { position } of this.lanes.values()) {
       if (position === undefined || isAtLeast(position, done)) continue
       done = earlier(done, position)
-      // Stop early at the committed position, because the result cannot be earlier. The keys that block it tend to come
-      // first in the map.
+      // The result can never be earlier than the committed position, so stop on reaching it. That tends to happen
+      // early, because the keys that are furthest behind usually come first in the map.
       if (isAtLeast(this.stored, done)) break
     }
     return done
@@ -121,9 +121,11 @@ export class Slot {
   }
 
   /**
-   * Returns the name of the queue (lane) for a new event, which is normally its key. An event without a key gets its
-   * own queue, so that such events run concurrently. But while a queue for the empty key exists they join that one,
-   * because rereading its evicted events from the log would find them again.
+   * Returns the name of the queue (lane) for a new event, which is normally the event's key. Each keyless event gets
+   * its own queue, so that keyless events run concurrently.
+   *
+   * The exception is while a queue for the empty key exists: keyless events then join that queue. Otherwise they could
+   * be queued twice, because that queue also picks up keyless events when it reloads evicted events from the log.
    */
   laneKeyOf(event: LogEvent): string {
     return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : event.key
@@ -204,7 +206,7 @@ export class Lane {
     return this.backlog?.from
   }
 
-  /** The size of the entries after the first. They can be evicted. */
+  /** The total size of the entries that can be evicted, which are all but the first. */
   get tailBytes(): number {
     return this.sizeBytes - (this.entries[0]?.sizeBytes ?? 0)
   }

@@ -40,7 +40,7 @@ test('an event that is forwarded to a server that has died uses no attempt', () 
     const topic = alive.dure.topic<number>('t', { key: () => 'k' })
     for (const data of [1, 2]) await topic.publish(data)
     const [first] = await receive(alive.dure)
-    // The poll fails with its server.
+    // This poll fails when its server is killed below, so ignore the rejection.
     receive(dead.dure, 60_000).catch(() => undefined)
     await sleep(100)
     dead.kill()

@@ -26,7 +26,10 @@ export type DeliveryOutcome =
   | { readonly state: 'unaccepted' }
   | undefined
 
-/** The response to a poll of another server, which is written together with its deliveries. */
+/**
+ * The response to a long poll that waits on another server. It is written in the same commit as the delivery rows of
+ * its events.
+ */
 export interface PollResponse {
   readonly row: Comparison
   operation(receipts: readonly string[]): Operation
@@ -113,8 +116,8 @@ export class OpenDeliveries {
   }
 
   /**
-   * Deletes the row of another server's poll after the commit that sends it events has thrown. That commit is
-   * conditional on the row, so it cannot apply later.
+   * Fences off a commit that was forwarding events to another server's poll and failed with an unknown outcome. The
+   * commit is conditional on the poll's row, so deleting that row ensures that it cannot apply later.
    */
   async #fence(row: Comparison, tracked: readonly Tracked[], cause: unknown): Promise<void> {
     const { store, runtime } = this.#context

@@ -31,11 +31,11 @@ import { Receipts } from './receipts.ts'
  */
 export const LINGER_MS = 2_000
 /**
- * The maximum number of events that one member has waiting for a poll or delivered to consumers, each with a different
- * key.
+ * The maximum number of events in progress in one member, each with a different key. An event is in progress while it
+ * waits for a long poll, and while a remote consumer handles it.
  */
 const CONCURRENCY = 512
-/** A poll takes no further event once the data of its events has this many characters. */
+/** No more events are added to a poll's response once their data totals this many characters. */
 const BATCH_CHARACTERS_MAX = 2 << 20
 /**
  * The maximum size of the events that are forwarded to another server's poll, because they must fit into one row. A

@@ -118,9 +118,9 @@ export class StoredEventLog implements EventLog {
       const events = fresh.map(({ event }) => event)
       const result = await this.#store.commit({
         comparisons: markers.map(({ key }) => ({ key, version: absent })),
-        // The append must come after the idempotency markers. A node takes a commit in the opposite order for an
-        // `appendOnce`, and if it is a duplicate from a user who cannot read the topic, reports it as committed. For
-        // this batch, that would lose the other events.
+        // The append must come after the idempotency markers, so that a node does not mistake this commit for an
+        // `appendOnce`, which has the append first. If a user who cannot read the topic sends a duplicate `appendOnce`,
+        // the node reports success without appending. Here that would lose the batch's other events.
         operations: [...markers, this.operation(topic, events)],
       })
       if (result.committed) {

@@ -19,7 +19,10 @@ export function columnTypes(
   throw new InvalidArgumentError('Write for example age=number,active=boolean,tags=json. Dates stay strings.')
 }
 
-/** The JSON text of a cell. An empty cell of a type other than string is null. Errors: `invalid`, with the remedy. */
+/**
+ * Converts a CSV cell to JSON text. An empty cell becomes `null` unless its type is string. Throws `invalid`, with
+ * advice, if the cell does not match its type.
+ */
 export function cellJson(cell: string, type: CellType, format: NumberFormat): string {
   if (type === 'string') return JSON.stringify(cell)
   const text = cell.trim()

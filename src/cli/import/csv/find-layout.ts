@@ -5,7 +5,10 @@ import type { TableSource } from './table-options.ts'
 export interface Layout extends Dialect {
   /** The cells of the header, or the names of `--columns`. */
   readonly header: readonly string[]
-  /** The line on which the header starts. Data follows it. Without a header, the line before the data. */
+  /**
+   * The number of the line on which the header starts. If the file has no header, this is the line before the first
+   * data row.
+   */
   readonly headerLine: number
   /** The number of non-empty rows above the header. */
   readonly titleRows: number

@@ -83,13 +83,17 @@ export async function* readRows(
 }
 
 /**
- * With `relax_quotes`, the parser keeps the quotation marks of a cell such as `"a"b`. That cell is refused, because it is
- * also what a missing closing mark looks like, and it would then swallow the following rows.
+ * Whether a cell has text after its closing quote, as in `"a"b`. With `relax_quotes`, the parser accepts such a cell
+ * and keeps its quotes. The import rejects it, because a missing closing quote looks the same, and would merge the
+ * following rows into the cell.
  */
 const isMisquoted = (cell: string, raw: string): boolean =>
   cell.startsWith('"') && !raw.includes(`"${cell.replaceAll('"', '""')}"`)
 
-/** Returns a function that takes each slice, or nothing at the end, and says whether all bytes so far are UTF-8. */
+/**
+ * Returns a streaming validator that reports whether all bytes so far are valid UTF-8. Call it with each slice of the
+ * input, and with no argument at the end.
+ */
 function utf8Validator(): (slice?: Uint8Array) => boolean {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   let isValid = true

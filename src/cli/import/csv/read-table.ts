@@ -9,9 +9,12 @@ import type { CellType, TableSource } from './table-options.ts'
 interface Column {
   readonly name: string
   readonly type: CellType
-  /** The header cell is empty. Such a column is often only a trailing separator, so its empty cells are left out. */
+  /**
+   * Whether the column's header cell is empty. That is often caused by a trailing separator on each line, so the
+   * column's empty cells are left out of the records.
+   */
   readonly isUnnamed: boolean
-  /** The fields of `--key` that name this column, as they are spelled there. */
+  /** The names by which the `--key` template refers to this column, in the template's spelling. */
   readonly keyFields: readonly string[]
 }
 

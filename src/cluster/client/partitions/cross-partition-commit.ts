@@ -347,8 +347,8 @@ export class CrossPartitionCommit {
 }
 
 /**
- * A comparison that always holds. It proves to the node's authorizer that the commit comes from the
- * transaction's own client; other users never see it.
+ * Builds a comparison that always holds, and only serves to carry the transaction's secret. The secret proves to the
+ * node's authorizer that the commit comes from the transaction's own client; other users never see it.
  */
 const proofOf = ({ secret }: OwnTransaction): Comparison => ({
   key: recordKey({ id: secret }),

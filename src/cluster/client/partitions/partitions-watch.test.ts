@@ -37,7 +37,7 @@ class Stream {
   start(): void {}
   close(): void {}
 
-  /** One put in each entry. */
+  /** Emits one put at each of the given log indexes. */
   put(...indexes: readonly number[]): void {
     const changes = indexes.map((index) => ({
       ...{ key: utf8(`k${index}`), value: utf8('1') },

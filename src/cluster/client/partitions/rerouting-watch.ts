@@ -4,8 +4,8 @@ import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 export interface ReroutingWatchDependencies {
   readonly found: Promise<Watch>
   /**
-   * The watch that is tried first. Closing the `ReroutingWatch` closes it immediately, which also makes the promise
-   * `found` resolve or reject.
+   * The watch that is tried first. It is closed as soon as the `ReroutingWatch` is closed, which also settles the
+   * promise `found`.
    */
   readonly first?: Watch
   /**

@@ -10,7 +10,7 @@ export interface SnapshotReadRequest {
   readonly since?: number | undefined
   /** A random id that identifies the scan that sends the request. */
   readonly reader: number
-  /** How long writes to the range are paused for this reader, at most. 0 ends the pause. */
+  /** The maximum time for which the partition pauses writes to the range on behalf of this scan. 0 ends the pause. */
   readonly pauseMs: number
 }
 

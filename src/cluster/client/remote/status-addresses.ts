@@ -13,7 +13,7 @@ export function addressesIn(status: string): StatusAddresses {
   try {
     parsed = JSON.parse(status)
   } catch {
-    // The client keeps using the addresses that it has.
+    // The status is not JSON. Report no addresses, so that the client keeps those that it already knows.
     return { members: [], leader: undefined }
   }
   const leaderId = fieldOf(parsed, 'leader_id')

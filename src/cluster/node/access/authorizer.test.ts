@@ -189,7 +189,7 @@ const claiming = (one: ReturnType<typeof source>, compared = key): Request =>
     }),
   )
 const ownSource = source('accounts\0wait/', 'accounts\0run/')
-/** The same for each kind of log command. */
+/** Each kind of log command, and the users who may send it. */
 const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], readonly Case[]>> = {
   commit: [
     ['of a user', commit([{ kind: 'put', key: userKey('reader'), value: utf8('{}') }]), ['administrator']],
@@ -320,7 +320,7 @@ describe('the guard', () => {
       code: 'overloaded',
       message: expect.stringContaining('100 bytes per second'),
     })
-    // Renewals are exempt, or the user would lose its locks while it waits.
+    // Lease renewals are exempt from the byte limit. Otherwise a throttled user would lose its locks.
     const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
     expect(refusalOf(caller, keeping)).toBeUndefined()
     nowMs += authorizer.waitMs(caller)

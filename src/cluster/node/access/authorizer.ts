@@ -38,8 +38,9 @@ export interface AuthorizerDependencies extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
-   * The highest log index at which a session of the group can have been opened, as far as this node knows; a
-   * session's id is that index. Infinity for a group that opens its own sessions and so knows all of them.
+   * The highest session id that can exist for the group, as far as this node knows. A session's id is the log index at
+   * which it was opened. Returns Infinity for a group that opens its own sessions, because that group can recognize
+   * unknown ids itself.
    */
   readonly sessionsUpTo: (group: GroupId) => number
   readonly protocolVersion: () => number
@@ -125,8 +126,9 @@ export class Authorizer {
   }
 
   /**
-   * Rechecks a request that another node has admitted, if this node may know newer roles. The other node has
-   * already counted and audited it.
+   * Rechecks the permissions of a request that another node has authorized and forwarded. It does so only if this node
+   * has applied more of the log, and so might know of a role change. The other node has already counted and audited the
+   * request.
    */
   refusalOfForwarded(caller: ForwardedCaller, request: Request): ErrorResponse | undefined {
     if (this.#dependencies.appliedIndex() <= caller.admittedAt) return undefined
@@ -154,7 +156,7 @@ export class Authorizer {
     return this.#refusalOf(caller, () => [{ kind: 'operate', operation }], 'other')
   }
 
-  /** Whether a role of the caller grants the operation. The question is neither rate-limited nor audited. */
+  /** Whether a role of the caller grants the operation. This check is neither rate-limited nor audited. */
   mayOperate(caller: Caller, operation: ClusterOperation): boolean {
     const user = this.#users.find(caller)
     return user !== undefined && this.#isMet({ kind: 'operate', operation }, user)

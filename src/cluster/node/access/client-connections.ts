@@ -51,7 +51,7 @@ export class ClientConnections {
       authorizer.auditAdministrator(request)
       return request
     }
-    // An unknown user goes to the authorizer, which audits the refusal.
+    // Do not register the connection of an unknown user. `authorizer.admit` refuses the request and audits the refusal.
     const isKnown = authorizer.whyUnknown(caller) === undefined
     return (isKnown ? this.#admit(from, caller) : undefined) ?? authorizer.admit(caller, request, group)
   }

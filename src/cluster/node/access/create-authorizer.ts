@@ -5,8 +5,8 @@ import { storedRow, userRowKey } from '../state-machine/row.ts'
 import { Authorizer } from './authorizer.ts'
 
 /**
- * Creates a node's authorizer. `system` is the Raft group that stores the users. It also opens the client sessions of
- * primary-backup groups, which `hasPrimary` identifies.
+ * Creates a node's authorizer. `system` is the Raft group that stores the users. `hasPrimary` identifies the groups of
+ * primary-replica keyspaces, whose client sessions are opened in the system group.
  */
 export const createAuthorizer = (
   runtime: Runtime,

@@ -40,8 +40,8 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
       if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
       if (request.name === REMOVAL_NAME) return permissionsForRemoval(request.key, request.changes)
       if (request.action === 'resolve' || request.action === 'snapshot') {
-        // These actions address a partition, so the name must be empty. A name would route them to a leaderless
-        // keyspace.
+        // These actions address a partition, so the request's keyspace name must be empty. A request with a name would
+        // be routed to a leaderless keyspace instead.
         if (request.name !== '') return MALFORMED
         return request.action === 'resolve'
           ? permissionsToResolve(request.changes)
@@ -77,8 +77,8 @@ function permissionsForSnapshotRead(json: string): readonly RequiredPermission[]
   const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
-  // A request that pauses writes needs read access as well as list access. List access alone would not restrict it,
-  // because every user may list an empty range, and a pause also delays lease expiry in the whole partition.
+  // Pausing writes also requires read access. Every user may list an empty range, so list access alone would let anyone
+  // request a pause, and any pause delays lease expiry in the whole partition.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 

@@ -57,9 +57,9 @@ export function permissionsToWrite(
     )
     const held = record?.state === 'committed' ? record.parts.flatMap(({ keys }) => keys) : []
     if (held.length === 0 || idOfRecord(row) !== own) return NODES_ONLY
-    // Refuse a transaction record that lists internal keys (those that start with `+`). Every user may read some of
-    // those, which would satisfy the read check below, and a genuine record never lists one, because they are not
-    // partitioned.
+    // Refuse a transaction record that lists internal keys (those that start with `+`). A genuine record never does,
+    // because internal keys are not partitioned. A forged one could pass the read check below, because some internal
+    // keys are readable by every user.
     if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
     // A transaction record never expires, so writing one requires read access to the keys that it lists. A genuine
     // transaction has that access, because it compared each of these keys.

@@ -43,7 +43,8 @@ class Site {
     let isOver = false
     const ended = (): void => void (isOver = true)
     call.then(ended, ended)
-    // In slices, because the simulator does not run promise callbacks after the events of a node.
+    // Run the simulation in 5 ms steps so that promise callbacks can run in between. The simulator does not run them
+    // after a node's events.
     for (let i = 0; i < 20_000 && !isOver; i++) await this.world.runAwaiting(() => isOver, { withinMs: 5 })
     expect(isOver).toBe(true)
     return call
@@ -190,7 +191,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
   await old.run(fill(await old.start()))
   const [asked, ...down] = old.placementOf('orders').copies
   old.crash(down[0]!)
-  // Only `single` has writes that exist on just one node.
+  // With one node down, the keyspace `single` is incomplete, because it alone has writes that exist on just one node.
   await expect(old.open(asked!)).rejects.toThrow(/keyspaces? .*single \(node \d did not respond/)
   const withOneDown = await old.read(await old.open(asked!, true))
   expect(withOneDown.missing.map(({ keyspace }) => keyspace)).not.toContain('carts')

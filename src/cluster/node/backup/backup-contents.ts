@@ -28,7 +28,7 @@ export interface BackedUpKeyspace {
   readonly name: string
   readonly kind: KeyspaceKind
   readonly keys: number
-  /** Tombstones, which only leaderless keyspaces have. */
+  /** The number of tombstones. Only leaderless keyspaces have any. */
   readonly deletedKeys: number
   /**
    * How consistent the keyspace's data in the backup is. Unless it is `incomplete`, every write that was acknowledged

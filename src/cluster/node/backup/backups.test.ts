@@ -53,7 +53,10 @@ const role = ({ node }: SimulatedNode) => node?.status.state
 const leader = () => cluster.nodes.find((node) => role(node) === 'leader')!
 const follower = () => cluster.nodes.find((node) => role(node) === 'follower')!
 
-/** Nodes use no promises, so the callback's result is checked after each of their events. */
+/**
+ * Runs the simulation until `call` invokes its callback, and returns the result. Nodes use callbacks rather than
+ * promises, so completion is checked after each simulated event.
+ */
 async function called<Value>(
   call: (done: (error: DureError | undefined, value: Value | undefined) => void) => void,
 ): Promise<Value | undefined> {
@@ -190,7 +193,7 @@ test('a restored table has values, the count of appends, leases, idempotency key
   expect(machine.apply(appended, { ...position, index: logIndex(position.index + 2) })).toMatchObject({
     numbers: [3],
   })
-  // Both expire at their original log time in the new cluster.
+  // The keys `goes` and `leased` keep their original expiry times in the restored cluster.
   const later = { kind: 'advance-time', logTimeMs: machine.logTimeMs + 60_000 } as const
   machine.apply(encodeCommand(later), { ...position, index: logIndex(position.index + 2) })
   expect(['stays', 'goes', 'leased'].map((key) => machine.get(utf8(key)).exists)).toEqual([

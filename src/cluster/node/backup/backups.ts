@@ -10,7 +10,10 @@ import type { Reply } from '../group/requests/open-requests.ts'
 import type { OpenCallback } from '../host/node-options.ts'
 import { space, viewOf } from '../state-machine/row.ts'
 
-/** An open snapshot: a header, then its chunks in order. It pins pages of the table, so close it after use. */
+/**
+ * An open snapshot: a header, then its chunks in order. Close it after use, because it keeps the storage engine from
+ * reusing disk pages.
+ */
 export interface SnapshotSource {
   readonly header: BackupHeader
   /** The next chunk; undefined after the last. One call at a time. */
@@ -47,7 +50,7 @@ export interface BackupDependencies {
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
-/** The maximum number of open snapshots. Each one keeps the table from reusing pages. */
+/** The maximum number of open snapshots. Each one keeps the storage engine from reusing disk pages. */
 const OPEN_MAX = 2
 /** How often to check whether this node has applied the log up to the index that the backup must include. */
 const POLL_MS = 5

@@ -19,7 +19,10 @@ import type { BackupSource } from './backups.ts'
 const ACCOUNTS = ['alice', 'bob', 'karl', 'lea', 'yuna', 'zoe']
 const keyOf = (name: string) => utf8(`accounts\0${name}`)
 
-/** The balances that a restored cluster would return: an intent counts if its transaction was committed. */
+/**
+ * The balances that a restored cluster would return. The pending value in a write intent counts if its transaction has
+ * committed.
+ */
 function balancesIn(chunks: readonly Uint8Array[]): number[] {
   const rows = new Map<string, Uint8Array>()
   for (const found of chunks.flatMap(decodeChunk)) {

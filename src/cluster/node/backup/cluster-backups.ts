@@ -33,7 +33,7 @@ interface ClusterBackupsDependencies {
   readonly clusterId: string
   readonly nodeId: NodeId
   readonly groups: HostedGroups
-  /** This node's replica of a primary keyspace. */
+  /** Returns this node's replica of a primary-replica keyspace. */
   readonly primaryReplica: (id: GroupId) => Group | undefined
   readonly router: Router
   readonly open: OpenRequests
@@ -75,8 +75,8 @@ interface Opened {
  * lagging node may not have known all partitions when it was asked.
  * 4. The snapshots are read in sequence.
  *
- * Primary keyspaces share no transactions with others, so their snapshots are opened after the pause. Quorum keyspaces
- * have no snapshot, and are scanned last (`QuorumScan`).
+ * Primary-replica keyspaces share no transactions with others, so their snapshots are opened after the pause. Quorum
+ * keyspaces have no snapshot, and are scanned last (`QuorumScan`).
  */
 export class ClusterBackups {
   readonly #dependencies: ClusterBackupsDependencies

@@ -33,9 +33,10 @@ export class DecisionPause {
   }
 
   /**
-   * Writes the pause row in every group. The system group comes first, so that only one of two concurrent backups
-   * proceeds. That backup overwrites any pause row in a partition, because a split copies the row into new partitions,
-   * where the backup that wrote it will not remove it.
+   * Pauses cross-partition commits by writing a pause row in every Raft group. The system group's row is written first
+   * and acts as a lock, so only one of two concurrent backups proceeds. An existing row in a partition is overwritten,
+   * because it may be a leftover: a split copies the row into new partitions, which the earlier backup does not clean
+   * up.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)

@@ -132,9 +132,9 @@ export class Isolation {
 }
 
 /**
- * Rewrites the row with the original cluster's name in two-phase commits as an entry in the list of inherited names,
- * because the restored cluster chooses a name of its own. Later entries sort first, so the new row precedes those of
- * earlier restores and key order is preserved.
+ * Moves the name that the original cluster used for two-phase commits into the list of inherited names, because the
+ * restored cluster chooses a new name. Newer entries sort first, so the new row precedes those of earlier restores, and
+ * the rows stay in key order.
  */
 function inheritedName({ value }: Row): Row {
   const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')

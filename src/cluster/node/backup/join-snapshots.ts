@@ -19,7 +19,7 @@ interface Found {
   readonly missing: readonly MissingData[]
 }
 
-/** One backup from the snapshots of all groups, in the order of their ids, followed by the scan of the quorum keyspaces. */
+/** Concatenates the snapshots of all groups, in id order, and then the scan of the quorum keyspaces into one backup. */
 export function joinSnapshots(parts: readonly Part[], scan: QuorumScan, found: Found): BackupSource {
   const readers = [...parts, { id: QUORUM_REPLICAS_GROUP, source: scan }].sort(
     (left, right) => left.id - right.id,

@@ -11,7 +11,7 @@ const RETRY_MS = 100
  * be up to date. The rest is left for falling back to a possibly stale snapshot of any replica.
  */
 const CONFIRMED_SHARE = 0.7
-/** The error with which older releases refuse to export a snapshot of a primary keyspace. */
+/** The error with which older releases refuse to export a snapshot of a primary-replica keyspace. */
 const OLD_REFUSAL = /^partition \d+ is not here$/
 
 export interface PrimarySnapshotDependencies {
@@ -22,14 +22,14 @@ export interface PrimarySnapshotDependencies {
 }
 
 /**
- * Receives a primary keyspace's snapshot, and the reason if data is missing. Both are set when only a possibly stale
- * snapshot was available.
+ * Receives the snapshot of a primary-replica keyspace, and a reason if data is missing. Both are set if the only
+ * available snapshot might be stale.
  */
 type Opened = (source: SnapshotSource | undefined, reason: string | undefined) => void
 
 /**
- * Opens a snapshot of a primary keyspace that has every write acknowledged before this call, on any replica that can
- * provide one.
+ * Opens a snapshot of a primary-replica keyspace on any replica that can provide one. The snapshot includes every write
+ * acknowledged before this call.
  */
 export function openPrimarySnapshot(
   dependencies: PrimarySnapshotDependencies,

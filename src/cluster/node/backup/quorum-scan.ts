@@ -23,7 +23,7 @@ const RESPONSE_MS_MIN = 200
 const RETRY_MS = 100
 
 export interface QuorumMembers {
-  /** Every member is queried, because any of them may hold a hinted write. */
+  /** All members. The scan queries every one, because hinted handoff can leave a write on any of them. */
   readonly all: readonly NodeId[]
   /** The members that hold replicas. If they do not respond, the scan may miss an acknowledged write. */
   readonly holders: readonly NodeId[]
@@ -87,7 +87,9 @@ export class QuorumScan {
     this.#allowIncomplete = allowIncomplete
   }
 
-  /** Reports the keyspaces that lack replicas now, so that a backup can be refused before its first byte. */
+  /**
+   * Reports the keyspaces for which too few replicas respond, so that a backup can be refused before it sends any data.
+   */
   probe(deadlineMs: number, done: (missing: readonly MissingData[]) => void): void {
     if (this.#keyspaces.length === 0) return done([])
     this.#requestAll(replicaRequest('read', []), deadlineMs, () => {
@@ -198,7 +200,10 @@ export class QuorumScan {
   }
 }
 
-/** The first key that some member has not reported yet; undefined when all have reached the end of the range. */
+/**
+ * The key up to which (exclusive) every member has returned its rows. Undefined if all members have reached the end of
+ * the range.
+ */
 const endOf = (pages: readonly ReplicaPage[]): Uint8Array | undefined =>
   pages.flatMap(({ next }) => next ?? []).sort(compareBytes)[0]
 

@@ -22,10 +22,12 @@ export interface FileOptions {
 }
 
 /**
- * Writes a backup next to its destination, checks it as it arrives, syncs it, and only then renames it. `source` names the bytes in errors.
- * `bytes` is first read after the destination has been checked.
+ * Writes a backup to a temporary file beside the destination, verifying the data as it arrives. The file is then synced
+ * and renamed into place. `bytes` is not read until the destination has been checked. `source` names the backup's
+ * origin in error messages.
  *
- * Errors: `invalid` (the file exists), `unavailable` (the backup is incomplete), `corrupt`, `disk`, and those of `bytes`. No file is left behind.
+ * Errors: `invalid` (the file exists), `unavailable` (the backup is incomplete), `corrupt`, `disk`, and those of
+ * `bytes`. An error leaves no file behind.
  */
 export async function writeBackupFile(
   source: string,

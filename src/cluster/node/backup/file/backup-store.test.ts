@@ -95,7 +95,7 @@ test('a client of a cluster gets an error that explains how to take a backup', a
   })
 })
 
-/** The same data as an older release backs it up: the system group alone. */
+/** Converts the backup `live.dure` to the format of an older release, which includes only the system group. */
 function inOldFormat(): Uint8Array {
   const reader = new BackupReader('live.dure', createHash('sha256'))
   const chunks = reader.push(readFileSync(at('live.dure'))).filter(([row]) => rowOfGroup(row!).group === 0)
