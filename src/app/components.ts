@@ -110,12 +110,13 @@ export class Components {
     const startMs = clock.monotonicMs()
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
-    // The store always gets some time to release the lease, even if closing the workers has used up the whole timeout.
+    // Closing the store releases this process's lease, so it gets a minimum timeout even if closing the workers has
+    // used up all of `timeoutMs`.
     const leftMs = Math.max(
       Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
       Math.min(timeoutMs, CLOSE_TIMEOUT_MS),
     )
-    // Stopping the relay and flushing the databases write to the store, so they finish before it closes.
+    // The next two steps write to the store, so they must finish before the store is closed.
     await this.#outbox?.stopRelay()
     if (timeoutMs > 0) await this.databases.flush(leftMs)
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })

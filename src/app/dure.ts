@@ -461,7 +461,7 @@ export class Dure implements AsyncDisposable {
    * const { keyspaces, blocks } = await dure.backup('./snapshot.dure', { force: true })
    * ```
    *
-   * Guarantee: it contains every write that was acknowledged before the call. The file is verified and synced before it gets its name.
+   * Guarantee: the backup contains every write that was acknowledged before the call. It appears at `path` only once it is verified and synced.
    *
    * Errors: `unsupported` unless Dure was opened with `directory`; `invalid` when the file exists; `disk`; `aborted`.
    */
@@ -481,8 +481,8 @@ export class Dure implements AsyncDisposable {
 
   /**
    * Graceful shutdown: closes the workers, and then the store. Running handlers and calls in flight get `timeoutMs`
-   * (default 2,000) to finish. After that the handlers' signals are aborted, and their work is released without using an
-   * attempt.
+   * (default 2,000) to finish. After that the handlers' signals are aborted, and their work is released to other
+   * workers. The interrupted attempts do not count toward the retry limit.
    */
   close(options?: { readonly timeoutMs?: number }): Promise<void> {
     return this.#components.close(options)

@@ -5,9 +5,9 @@ import type { DirectoryStore } from '../cluster/node/host/open-directory.ts'
 import type { Logger } from '../foundation/logger.ts'
 
 /**
- * Releases the claims of the process that had this directory open before, so that its jobs, locks and leaderships are
- * free at once. Only one process can hold a directory, so every session in it is dead when it has just been opened.
- * Leases that the application has created are left to expire.
+ * Releases the jobs, locks and leaderships of the process that had this directory open before. Only one process can
+ * open a directory at a time, so every session found right after opening belongs to a process that is gone. Leases that
+ * the application has created are left to expire.
  */
 export async function endPreviousSessions(
   store: DirectoryStore,

@@ -15,8 +15,8 @@ export const OUTBOX = '+outbox'
 export type AnyDeadLetter = DeadLetter & { readonly topic?: string; readonly key?: string }
 
 /**
- * Yields the dead letters of the queue with this name, then those of the consumer group with this name in every topic.
- * With `after`, it continues after the one with that id.
+ * Yields the dead letters of the queue called `name`, then those of every consumer group called `name`, in any topic.
+ * If `after` is given, the list starts after the dead letter with that id.
  */
 export async function* findDeadLetters(
   store: KeyValueStore,

@@ -36,7 +36,7 @@ const optionNames: Names<NodeRuntimeOptions> = {
 
 /** A `Runtime` on Node's real clock, timers, files and sockets. */
 export interface NodeRuntime extends Runtime, AsyncDisposable {
-  /** The address that it listens on; undefined for a client. */
+  /** The address that the runtime listens on; undefined for a client. */
   readonly address: string | undefined
   /** Closes all connections, cancels all timers and unlocks the directory. No callback fires afterwards. */
   close(): Promise<void>

@@ -20,9 +20,10 @@ export interface OpenWorkers {
   /** Receives log entries; a pino logger fits as it is. By default warnings and errors go to stderr, rate-limited. */
   readonly logger?: Logger | undefined
   /**
-   * How long this process may be unresponsive before its jobs, locks, sagas and leaderships pass to other processes: from 1,000 ms to one
-   * hour, 10,000 by default. Raise it above the longest time that a handler blocks the event loop. Recovery from a crash takes as long,
-   * except in a `directory`, where the next process resumes at once.
+   * How long this process may be unresponsive before its jobs, locks, sagas and leaderships pass to other processes:
+   * from 1,000 ms to one hour, 10,000 by default. Raise it above the longest time that a handler blocks the event loop.
+   * The work of a crashed process also waits this long, except in embedded mode (`directory`), where the next process
+   * resumes it at once.
    */
   readonly livenessTimeoutMs?: number | undefined
 }

@@ -82,8 +82,8 @@ export class BackgroundTask {
   }
 
   /**
-   * Retries `operation` after transient errors. Rejects with any other error, and with the latest one once the signal
-   * has fired.
+   * Retries `operation` after transient errors, and rethrows any other error. Once the signal has fired, it stops
+   * retrying and rejects with the latest error.
    */
   retry<Result>(signal: AbortSignal | undefined, operation: () => Promise<Result>): Promise<Result> {
     let latest: unknown

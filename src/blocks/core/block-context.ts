@@ -10,18 +10,19 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
   /**
-   * Replaces `timer` for the wait between two polls, so that a simulation's virtual clock can skip idle time. While the
-   * store does not change, it may fire as late as `dueInMs`, the first time at which a poll could find something new.
+   * Replaces `timer` for the wait between two polls, so that a simulation's virtual clock can skip idle time. If the
+   * store does not change, the timer is allowed to fire as late as `dueInMs`, the earliest time at which a poll could
+   * find something new.
    */
   readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
   /**
-   * Replaces `timer` for a wait that is only an optimization, such as a backoff after a conflict. A virtual clock that
-   * is not advancing fires it at once.
+   * Replaces `timer` for a wait that is only an optimization, such as a backoff after a conflict. While a virtual clock
+   * is stopped, this timer fires at once.
    */
   readonly backoffTimer?: Runtime['timer']
   /**
-   * The timer for writing statistics, which does not keep the process alive. Without it no statistics are recorded, so
-   * that they add no writes to a simulation or a crash test.
+   * Schedules the writes of statistics, without keeping the process alive. If it is absent, no statistics are recorded.
+   * Simulations and crash tests omit it to avoid the extra writes.
    */
   readonly statisticsTimer?: Runtime['timer']
   /** The name of this process, shown to operators as the holder of a lock. */

@@ -9,21 +9,22 @@ import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
  */
 const DISTINCT_FAILURES = 5
 /**
- * The number of recent failures that the breaker considers. The window is limited so that, when only a few jobs keep
- * failing, the breaker does not stay open and those jobs use up their attempts. Jitter reorders the jobs from one round
- * of retries to the next, so this is the smallest window that always includes `DISTINCT_FAILURES` failures of one
- * round.
+ * The number of recent failures that the breaker considers. Older ones are forgotten, so that a few jobs that always
+ * fail are not mistaken for an outage and do reach their retry limit.
+ *
+ * In an outage, each job fails once per round of retries, in an order that jitter changes. This is the smallest window
+ * that always contains `DISTINCT_FAILURES` failures from a single round, and so from different jobs.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 
 /**
- * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the
- * first are held back except for one probe at a time. Work that was never attempted is not held back, because the
- * failures may be those of a single tenant. Only a success closes it.
+ * The circuit breaker of job and event handlers. While it is open, failures do not count toward the retry limit, and a
+ * job's second and later retries are delayed, except for one trial run (probe) at a time. First attempts are not
+ * delayed, because the failures may affect only one tenant. Only a success closes the breaker.
  *
- * It counts distinct jobs, whereas the breaker of service calls measures a failure rate. With a rate, the retries of
- * one poison job would open the breaker, and an outage of a quiet queue would not.
+ * This breaker counts distinct failing jobs, whereas the breaker of service calls measures a failure rate. With a rate,
+ * the retries of one poison job would open the breaker, and an outage of a quiet queue would not.
  */
 export class CircuitBreaker {
   readonly #clock: Clock

@@ -9,9 +9,9 @@ import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
 /**
- * The default of `outageMs`: how long a job's failures use no attempts while the circuit breaker is open. It is longer
- * than most outages. It must be finite, because jobs that can never succeed look like an outage if no other job
- * succeeds.
+ * The default of `outageMs`: for how long a job's failures are exempt from the retry limit while the circuit breaker is
+ * open. It is longer than most outages. It must be finite, because jobs that can never succeed look like an outage if
+ * no other job succeeds.
  */
 export const DEFAULT_OUTAGE_MS = 60 * 60_000
 /** A compensation or a saga replay that has failed for this long makes its saga `stuck`. */
@@ -31,8 +31,8 @@ export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 /**
- * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure uses no attempt and does
- * not count toward opening the circuit breaker.
+ * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure counts neither toward the
+ * retry limit nor toward opening the circuit breaker.
  */
 export type RetryLater = { readonly retryInMs: number } | { readonly snoozeMs: number }
 
@@ -56,7 +56,8 @@ export interface AttemptCounts {
   /** The number of attempts that count toward the retry limit. */
   readonly counted: number
   /**
-   * Attempts that failed while the circuit breaker was open. They count only once the outage has lasted for `outageMs`.
+   * The number of attempts that failed while the circuit breaker was open. They count toward the retry limit only once
+   * the outage has lasted for `outageMs`.
    */
   readonly spared?: number
   /** The time of the first failure, in milliseconds since 1970. */
@@ -131,8 +132,8 @@ export class FailurePolicy<Item> {
 
   /**
    * Applies the attempt limit to the requested action. `counts` includes the attempt that has just failed.
-   * `recordFailure` passes the failure to the circuit breaker, and returns whether that is open; it is called only if a
-   * retry was requested.
+   * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
+   * whether the breaker is open.
    */
   decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: () => boolean): FailureDecision {
     if (requested === 'fail' || requested === 'skip') return { action: requested, counts }

@@ -15,7 +15,7 @@ export interface CloseOptions {
 export interface Closable extends AsyncDisposable {
   /**
    * Graceful shutdown: stops claiming work, and waits for the running handlers. After `timeoutMs` it aborts their
-   * signals, and releases their work to other workers without using an attempt.
+   * signals, and releases their work to other workers. The interrupted attempts do not count toward the retry limit.
    */
   close(options?: CloseOptions): Promise<void>
 }

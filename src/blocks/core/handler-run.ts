@@ -77,8 +77,8 @@ export class HandlerRun {
     this.#timer?.cancel()
     this.#claimSignal.removeEventListener('abort', this.#onClaimLost)
     this.#reject?.(reason)
-    // Start a timer that logs a handler that ignores its signal. Not during shutdown, when it would keep the process
-    // alive.
+    // Start a timer that logs if the handler keeps running despite its abort signal. Skip this during shutdown, because
+    // the timer would keep the process alive.
     if (this.#reject !== undefined && reason.code !== 'closed')
       this.#timer = this.#context.runtime.timer(IGNORED_SIGNAL_MS, () => this.#logOverrun())
     this.#controller?.abort(reason)

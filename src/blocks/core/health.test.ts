@@ -25,7 +25,8 @@ test('an outage is logged when it starts and when it ends, and health() shows it
     const spies = (['get', 'cursor', 'commit', 'lease'] as const).map((call) =>
       vi.spyOn(dure.store, call).mockRejectedValue(down),
     )
-    // An outage also ends the lease. That is how the worker of an empty queue, which makes no calls, notices it.
+    // Release the lease, as a real outage would. An idle worker makes no store calls, so it notices the outage only by
+    // losing its lease.
     await lease.release()
     await sleep(30_000)
     const error = 'postgres://app:***@db/shop refused the connection'

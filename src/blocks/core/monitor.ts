@@ -26,8 +26,8 @@ interface Monitored {
 const fallbacks = new WeakMap<object, Monitor>()
 
 /**
- * Returns the monitor (log and worker list) of a context. A context that no `Dure` built, such as that of a CLI command
- * or a test workload, has none, and gets one that logs to its runtime's logger.
+ * Returns the monitor (log and worker list) of a context. Contexts created outside `Dure`, as in CLI commands and test
+ * workloads, have no monitor. They get a fallback that logs to the runtime's logger.
  */
 export function monitorOf({ monitor, runtime }: Monitored): Monitor {
   if (monitor !== undefined) return monitor
@@ -43,7 +43,10 @@ interface TroubleReport {
   readonly where: string
   /** The thrown value. */
   readonly error: unknown
-  /** What happened, without the block's name and the error text, such as `job 7 was dead-lettered after 5 attempts`. */
+  /**
+   * A description of what happened, such as `job 7 was dead-lettered after 5 attempts`. It excludes the block's name
+   * and the error text.
+   */
   readonly summary: string
   /** Additional fields of the log entry. If they include no `event`, `kind` is used as the event name. */
   readonly fields?: Partial<EntryFields>

@@ -11,8 +11,8 @@ export const collectCurrentTick = (): Promise<void> => Promise.resolve()
  * end, however long it is. The event loop may or may not have advanced.
  */
 export async function afterMicrotasks(runtime: BlockRuntime): Promise<void> {
-  // `soon(run, true)` uses `process.nextTick`. That callback runs after the pending microtasks only if it was scheduled
-  // from a microtask, so this enters one first.
+  // Enter a microtask first. `soon(run, true)` uses `process.nextTick`, whose callback runs after the pending
+  // microtasks only if it was scheduled from inside a microtask.
   await collectCurrentTick()
   await new Promise<void>((resolve) =>
     runtime.soon === undefined ? runtime.timer(0, resolve) : runtime.soon(resolve, true),

@@ -41,8 +41,9 @@ export interface Candidate extends Closable {
    */
   readonly ended: Promise<void>
   /**
-   * Resigns: aborts the leader's signal immediately, and resolves when another process can become the leader. That is
-   * when the function has returned, or after `timeoutMs`. From then on its writes with `{ holding: lead }` are rejected.
+   * Resigns, and aborts the leader's signal immediately. Resolves once the leader's function has returned or
+   * `timeoutMs` has passed. From then on another process can lead, and this process's writes with `{ holding: lead }`
+   * are rejected.
    */
   close(options?: CloseOptions): Promise<void>
 }
@@ -54,9 +55,9 @@ const closedError = (name: string): DureError =>
   )
 
 /**
- * Joins a leader election; see `Dure.elect`. A block that is built on an election passes its own `task`: failures of
- * the election are then reported through that task and retried, and the block closes it. The block also decides how
- * `dure.close` ends its election.
+ * Joins a leader election; see `Dure.elect`. A block that uses an election internally passes its own `task`, through
+ * which election failures are reported and retried. That block must close the task itself, and decides how `dure.close`
+ * ends the election.
  */
 export function elect(
   context: BlockContext,
@@ -153,7 +154,7 @@ export function elect(
     }
   }
 
-  // An election that an error has ended stays in `dure.health()` as failed, until it is closed.
+  // If the election ends with an error, `dure.health()` keeps listing it as failed until the candidate is closed.
   const ended = run().then(() => void (task ?? campaign.close()))
   let failure: { readonly error: unknown } | undefined
   const worker = closable(context, where, {

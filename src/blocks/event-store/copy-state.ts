@@ -53,7 +53,8 @@ export function copyState<State>(original: State, copyHidden: CopyHidden): State
       const property = Object.getOwnPropertyDescriptor(value, name)!
       const isOrdinary = 'value' in property && property.enumerable && typeof name === 'string'
       if (!isOrdinary || isCollection || name === '__proto__') isPlain = false
-      // Assign only a name that the copy does not inherit, because an assignment could call a setter of the prototype.
+      // Use plain assignment only if the copy does not inherit this property, because it could call an inherited
+      // setter.
       if (isOrdinary && !(name in copy)) copy[name] = copyOf(property.value)
       else if (!('value' in property)) Object.defineProperty(copy, name, property)
       else Object.defineProperty(copy, name, { ...property, value: copyOf(property.value), writable: true })
@@ -77,7 +78,7 @@ export function copyPlainState<State>(original: State): State {
     return copy
   }
   const state = copyOf(original) as State
-  // The loop also visits the copies that it adds.
+  // `copyOf` adds nested objects to `copies` during this loop, and the loop visits them too.
   for (const [value, copy] of copies) {
     if (Array.isArray(copy)) for (let i = 0; i < copy.length; i++) copy[i] = copyOf(copy[i])
     else if (!copyEntries(value, copy, copyOf)) {

@@ -48,7 +48,7 @@ test('the error of a decision is rethrown only if its state was current', () =>
     const [one, other] = [start(), start()].map(({ dure }) => dure.eventStore('carts', { initial, evolve }))
     await one!.decide('c', add(1))
     await other!.decide('c', (): CartEvent[] => [{ type: 'closed' }])
-    // This client has cached the open state, and detects that it is stale.
+    // The first client's cache still shows the cart as open. It must detect that the cache is stale.
     await expect(one!.decide('c', add(1))).rejects.toThrow('the cart is closed')
     expect((await one!.get('c')).length).toBe(2)
     expect(await one!.decide('none', () => [])).toEqual(initial)
@@ -167,7 +167,7 @@ test('only one of several writers that expect the same length appends', () =>
       ),
     )
     expect(ended.toSorted()).toEqual(['appended', 'comparison-failed', 'comparison-failed'])
-    // Each client has cached a shorter stream.
+    // `ifLength` must be checked against the stored stream, although each client has cached an older, shorter one.
     for (const [i, carts] of stores.entries()) await carts.decide('c', add(1), { ifLength: i + 1 })
     const carts = stores[0]!
     await expect(carts.decide('c', add(1), { ifLength: 2 })).rejects.toThrow('to have 2 events and has 4')

@@ -247,7 +247,7 @@ export class EventStore<State, Event> {
     try {
       await unlessAborted(Promise.race([done, timeout.promise]), signal)
     } catch {
-      // Neither promise rejects, so the signal has fired.
+      // Neither `done` nor the timeout promise ever rejects, so the error must come from the abort signal.
       throw aborted(signal)
     } finally {
       timer.cancel()
@@ -277,8 +277,8 @@ export class EventStore<State, Event> {
           throw new DureError('comparison-failed', `${found}: read it again and retry the decision`)
         }
         const decided = decide(await reader.stateOf(rows, before, call))
-        // A synchronous function's events are encoded without an `await` first, because it may reuse and mutate the
-        // same event objects in its next call.
+        // If `decide` returned synchronously, encode its events before any `await`, because its next call may reuse and
+        // mutate the same event objects.
         events = await this.#encode(Array.isArray(decided) ? decided : await decided)
       } catch (error) {
         // The application's function may have thrown only because the cached state was stale. If so, run it again.

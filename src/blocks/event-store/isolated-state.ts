@@ -25,8 +25,8 @@ export class StateIsolator<State> {
   readonly #where: string
   readonly #initial: IsolatedState<State>
   /**
-   * Instances in `initial` that can be neither copied nor constructed. Rebuilding a state from its events would not
-   * produce new ones, so all states share them.
+   * Class instances in the initial state that can be neither copied nor constructed again. All states share them,
+   * because even replaying a stream's events would start from these same instances.
    */
   readonly #sharedByAll = new Set<object>()
 

@@ -79,7 +79,7 @@ const carts: (() => State['cart'])[] = [
   () => new PublicCart(),
   () => new PrivateCart(),
   () => new ClonedCart(),
-  // `evolve` creates an `ImmutableCart`.
+  // In this case there is no initial cart: `evolve` creates an `ImmutableCart` on the first event.
   () => undefined,
 ]
 const itemsOf = ({ cart }: State): string[] => (Array.isArray(cart) ? cart : (cart?.list() ?? []))
@@ -299,7 +299,8 @@ test.for([
     await dure.store.put(snapshot, utf8(stored))
     await dure.eventStore('shows', shows).decide('friday', () => ['A3'])
     expect(logger.events()).toEqual(logged)
-    // Earlier releases use a snapshot whose version equals their own, which is a number or undefined.
+    // The snapshot's version must be stored as a string. Older Dure releases expect a number or undefined, so they
+    // ignore it.
     const written = JSON.parse(text((await dure.store.get(snapshot)).value!))
     expect(written).toMatchObject({ version: expect.any(String), length: 3 })
     const fromSnapshot = dure.eventStore('shows', { ...shows, evolve: () => expect.unreachable() })

@@ -38,7 +38,8 @@ export function kindOf(instance: object): ClassKind {
 }
 
 /**
- * Returns a factory for equal instances, if the constructor takes no arguments and the instance still equals a new one.
+ * Returns a function that constructs objects equal to `instance`. Returns undefined if the constructor takes arguments,
+ * or if `instance` differs from a newly constructed object.
  */
 export function factoryOf(instance: object): (() => object) | undefined {
   if (factsOf(instance).takesArguments) return undefined
@@ -61,7 +62,8 @@ export function fingerprint(instance: object): string {
       try {
         shown.push((name === 'toJSON' ? value : get)?.call(instance))
       } catch {
-        // A getter may throw in some states, such as the first item of an empty cart. That is part of the fingerprint.
+        // A getter may throw, for example one that reads the first item of an empty cart. Record that in the
+        // fingerprint.
         shown.push('throws')
       }
     }

@@ -80,7 +80,7 @@ export class StreamReader<State, Event> {
     // Ignore a snapshot that includes more events than the head row counts: it was written between the two reads.
     const from = found !== undefined && found.length <= length ? found : undefined
     const isolated = this.isolate(await this.#replay(rows, { from, length }, call))
-    // If there is no usable snapshot, reset `snapshotAt` to 0, so that a later append finds a new snapshot due.
+    // If there is no usable snapshot, reset `snapshotAt` to 0, so that a later append writes a new one.
     const isUnusable = cached === undefined ? found === undefined : cached.snapshotAt === 0
     return this.remember(rows, { isolated, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
   }

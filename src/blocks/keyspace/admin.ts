@@ -174,12 +174,11 @@ async function deleteRows(
 }
 
 /**
- * Deletes the index rows of an empty keyspace. Returns false if keys were written meanwhile, because their index
- * entries must stay. The entries of the deleted rows are then removed when an index is next used, by way of their
- * change marks (rows that flag a key's index entries as out of date).
+ * Deletes the index rows of an empty keyspace. Stops and returns false if new keys were written meanwhile, because
+ * their index entries must stay. The leftover entries are flagged as out of date, and are removed when an index is next
+ * used.
  *
- * The change mark that covers all rows stays set until the last commit, so the indexes remain correct if this is
- * interrupted.
+ * The whole keyspace stays flagged for reindexing until the last commit, so an interruption leaves the indexes correct.
  */
 async function sweepIndexRows(
   store: KeyValueStore,
@@ -273,7 +272,7 @@ const explainSilence =
     )
   }
 
-/** Waits for the removal that the nodes are working on, if any, and returns its action. */
+/** Waits until the nodes have finished a pending clear or delete of the keyspace, if any, and returns which it was. */
 async function finishPending(
   { store, runtime }: BlockContext,
   name: string,

@@ -305,8 +305,9 @@ async function writeSettings(
       )
     }
   } catch (error) {
-    // A permanent `unsupported` means that another client has partitioned the keyspace in the meantime, so one commit
-    // cannot cover both its keys and its settings. A retryable one means that a node has not been upgraded yet.
+    // Ignore a non-retryable `unsupported` error: another client has just partitioned the keyspace, so one commit
+    // cannot cover both its keys and its settings. Rethrow a retryable one, which means that a node has not been
+    // upgraded yet.
     if (!(error instanceof DureError) || error.code !== 'unsupported' || error.retryable) throw error
   }
   if (await existsWithSettings(store, name, value, options)) return

@@ -71,8 +71,8 @@ async function chooseStored<Value>(
       const read = await readBySchema(schema, JSON.parse(json))
       if (isDeepStrictEqual(JSON.parse(toJson(read)), expected)) return utf8(json)
     } catch (error) {
-      // Try the next form of the value. If none matches, the schema's output (the first candidate) is stored, so only
-      // the error of that one is kept.
+      // This candidate cannot be read back, so try the next. Keep the error only for the first candidate (the schema's
+      // output), which is the fallback if none matches.
       if (candidate === candidates[0]) unreadable = error
     }
   }
@@ -85,8 +85,8 @@ async function chooseStored<Value>(
 }
 
 /**
- * Returns the input plus the fields that only the output has, such as a generated id. Fields that the output lacks were
- * stripped or renamed by the schema.
+ * Returns a schema's input plus the fields that the schema added, such as a generated id. Input fields that the schema
+ * stripped or renamed are kept only with `keepsRemoved`.
  */
 function withGenerated(
   input: unknown,

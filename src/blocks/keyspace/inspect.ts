@@ -20,7 +20,7 @@ export interface ListedIndex extends StoredIndex {
    * `UNINDEXED_ROWS_MAX`. Absent if there are none.
    */
   readonly unindexedRows?: number
-  /** The keys that share each value of a unique index, if a build or a repair has found any. */
+  /** The violations of a unique index found by a build or a repair: one list of row keys per duplicated value. */
   readonly duplicates?: readonly (readonly string[])[]
 }
 

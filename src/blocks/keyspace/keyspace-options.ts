@@ -28,8 +28,8 @@ export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>> {
    */
   readonly consistency?: ReadLevel | undefined
   /**
-   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads, and a transform
-   * takes effect once.
+   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads. A value that is
+   * written and read back has the schema's transforms applied only once.
    */
   readonly schema?: StandardSchema<Value> | undefined
   /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */

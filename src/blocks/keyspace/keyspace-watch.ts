@@ -78,7 +78,7 @@ export class KeyspaceWatch<Value> implements AsyncIterable<KeyspaceChange<Value>
   async *[Symbol.asyncIterator](): AsyncGenerator<KeyspaceChange<Value>, void, undefined> {
     for await (const change of this.#watch) {
       const decoded = this.#decode(change)
-      // An unconditional `await` would cost a microtask per change. Only asynchronous schemas need it.
+      // Await only if the result is a promise, as with an asynchronous schema. This saves a microtask per change.
       const next = decoded instanceof Promise ? await decoded : decoded
       if (next !== undefined) yield next
     }

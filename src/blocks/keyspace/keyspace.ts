@@ -362,7 +362,7 @@ export class Keyspace<Value, Indexes = any> {
    * write that ignored it would survive a rollback.
    */
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
-    // Pass on options that are not an object unchanged, so that the store rejects them.
+    // If `options` is not an object, return it unchanged, so that the store rejects it.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
     const { tx } = options as KeyspaceJoinOptions
     if (typeof tx !== 'object' || tx === null) return { ...options }
@@ -417,7 +417,10 @@ export class Keyspace<Value, Indexes = any> {
     return { from: compareBytes(start, end) < 0 ? start : end, to: end }
   }
 
-  /** The cursor just after a key. Undefined if the key is not valid UTF-8, because no string directly follows it. */
+  /**
+   * Returns the cursor that resumes a listing just after this key. Returns undefined if the stored key is not valid
+   * UTF-8, because cursors are strings and cannot express that position.
+   */
   #cursorAfter(key: string, stored: Uint8Array): Cursor | undefined {
     return equalBytes(encodeKey(this.name, key), stored) ? cursorFromText(`${key}\0`) : undefined
   }

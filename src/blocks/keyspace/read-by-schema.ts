@@ -34,7 +34,8 @@ function refuse(issues: readonly SchemaIssue[]): never {
 }
 
 /**
- * JSON stores a `Date` as a string. Revives such strings at the paths that failed validation; undefined if none did.
+ * Converts date strings back into `Date` objects at the paths that failed validation, because JSON stores dates as
+ * strings. Returns undefined if there was nothing to convert.
  */
 function withDates(stored: unknown, issues: readonly SchemaIssue[]): { readonly value: unknown } | undefined {
   const root = { value: stored }

@@ -58,8 +58,8 @@ export function decide(
 }
 
 /**
- * Records a call. When calls are merged into one entry, it gets the later time, so merging can delay a later call but
- * never lets the key exceed its limit.
+ * Adds a call to a key's usage history. Calls that are close in time are merged into one entry with the latest of their
+ * timestamps. Their units can thus expire late but never early, so the key never exceeds its limit.
  */
 function withEntry(usage: Usage, { count, perMs }: Rate, cost: number, nowMs: number): Usage {
   const [lastMs = 0, units] = usage.at(-1) ?? []
@@ -69,6 +69,6 @@ function withEntry(usage: Usage, { count, perMs }: Rate, cost: number, nowMs: nu
   return isShared ? usage.with(-1, [atMs, units + cost]) : [...usage, [atMs, cost]]
 }
 
-/** How long the row of a key is needed after a call has taken units. */
+/** Returns the TTL of a key's usage row: the time until its newest entry leaves the window, plus a margin. */
 export const ttlOf = (usage: Usage, { perMs }: Rate, nowMs: number): number =>
   Math.min(Math.ceil(usage.at(-1)![0] + perMs - nowMs) + EXPIRY_MARGIN_MS, limits.ttlMsMax)

@@ -18,8 +18,8 @@ export async function getLink(store: KeyValueStore, id: LinkId, options: CallOpt
 }
 
 /**
- * Stores a link's configuration in place of `previous`. Returns false if that has changed since it was read. If the
- * link's generation changes, the stored replication position is deleted.
+ * Replaces a link's stored configuration. Returns false if the row has changed since `previous` was read. If the link's
+ * generation changes, the stored replication position is deleted.
  */
 export async function putLink(
   store: KeyValueStore,

@@ -42,7 +42,8 @@ test('keys that cannot be replicated are reported, block no others, and are repl
     await copying
     expect(monitor.workers.size).toBe(0)
 
-    // The stored position has not passed the keys that still failed.
+    // Repair the bad keys and restart replication. They must be copied now, because the checkpoint never advanced past
+    // them.
     for (const key of bad) await remote.delete(tagKey(key))
     void replicateChanges({ runtime, from, to, signal: new AbortController().signal })
     await eventually(copied, 370)

@@ -5,9 +5,9 @@ import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
 
 /**
- * Wraps the remote cluster of a link so that it is used only while its own configuration of the link exists, is not
- * paused, and has the same generation. Every read checks that row, and every commit compares it. Nothing is therefore
- * written to a restored backup or an unrelated cluster that responds at the same address.
+ * Wraps the remote cluster of a link so that every read and commit first checks the link's configuration row in that
+ * cluster. The row must exist, not be paused, and have the same generation as ours. This prevents writes to a restored
+ * backup, or to an unrelated cluster at the same address.
  */
 export function fencedPeer(
   peer: Required<Pick<KeyValueStore, 'getMany' | 'commit'>>,

@@ -34,7 +34,8 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   const keys = new KeyHandlers({ ...options, signal })
   const worker = { kind: 'link', name } as const
   const task = new BackgroundTask(context, { where: `link ${name}`, action: 'follow changes', worker })
-  // Pending keys are remembered only in memory, so a position is stored only once all keys before it are handled.
+  // Checkpoints that are not stored yet. Each is stored only once all keys before it are handled, because pending keys
+  // are kept only in memory and a crash would lose them.
   const unstored: { readonly cursor: Cursor; readonly isHandled: () => boolean }[] = []
   const checkpoint = (cursor: Cursor): Cursor => {
     unstored[Math.min(unstored.length, UNSTORED_POSITIONS_MAX - 1)] = { cursor, isHandled: keys.mark() }

@@ -83,7 +83,10 @@ export class TaggedRows {
     }
   }
 
-  /** Replaces `row` with the value and the tag from another cluster. Returns false if it changed since it was read. */
+  /**
+   * Overwrites a key with the value and tag from another cluster. Returns false if the key has changed since `row` was
+   * read.
+   */
   async replace(key: Uint8Array, row: TaggedRow, by: TaggedRow): Promise<boolean> {
     const { of: _, ...tag } = by.tag!
     const operation: Operation = by.value.exists
@@ -107,17 +110,17 @@ export class TaggedRows {
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
     const { isPreferred, restoredVersion = 0 } = this.#side
-    // Detect a write that came from a backup without a tag (its conflict-resolution timestamp). Its age is unknown, so
-    // it gets the oldest possible tag and overwrites nothing newer. A deletion has no version to check, but one that
-    // the change feed reports was made after the restore.
+    // Detect whether this untagged write was restored from a backup. If so, its age is unknown, and it gets the oldest
+    // possible timestamp so that it overwrites nothing newer. A deleted key has no version to check, but if the change
+    // feed reported the deletion, it happened after the restore.
     const isRestored = row.value.exists
       ? row.value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    // After a restore, a new write in the preferred cluster must also win against the writes that the original cluster
-    // made after the backup. There are fewer than `restoredVersion` of those, so the rank (the count of its writes,
-    // compared before timestamps) starts there.
+    // The rank counts writes in the preferred cluster, and outweighs timestamps in a conflict. After that cluster is
+    // restored, its new writes must outrank those that it made between the backup and the restore. Those ranks are
+    // below `restoredVersion`, so new ranks start there.
     const previousRank = row.tag?.rank ?? 0
     const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {

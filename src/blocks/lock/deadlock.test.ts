@@ -3,7 +3,10 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { findCycle } from './deadlock.ts'
 import type { Waiter } from './waiter.ts'
 
-/** Parses a diagram of queues: `a: A1 B1/2` is held by A's first call, and awaited by a call nested in B's first call. */
+/**
+ * Parses one lock queue per line. `a: A1 B1/2` means that call 1 of process A holds lock `a`, and that call 2 of
+ * process B, nested in its call 1, waits for it.
+ */
 function queues(drawn: readonly string[]): Waiter[] {
   let version = 0
   return drawn.flatMap((line) => {

@@ -53,7 +53,10 @@ function sharingLeases({ start, sleep, eventually }: Processes) {
   }
 }
 
-/** Queues one waiter for each name behind a holder. That holder had to wait, so its release is a handover. */
+/**
+ * Sets up a lock holder with one waiter per name behind it. The holder is first made to wait for the lock, because only
+ * a holder that saw contention hands the lock directly to the next waiter.
+ */
 async function queueUp(processes: Processes, names: readonly string[]) {
   const world = sharingLeases(processes)
   const order: string[] = []
@@ -131,7 +134,7 @@ test.for(['before', 'after'] as const)('a waiter that aborts just %s its grant p
     hooks.grant = async (send) => {
       hooks.grant = (next) => next()
       waiters[0]!.controller.abort()
-      // The abort deletes the row 1 ms later.
+      // The aborted waiter's row is deleted 1 ms later. In the `before` case, delay the handover until then.
       if (when === 'before') await untilWaiters(2)
       return send()
     }

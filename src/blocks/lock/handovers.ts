@@ -97,8 +97,8 @@ export class Handovers {
       return committed ? successors : undefined
     } catch (error) {
       if (!(error instanceof DureError) || error.outcome === 'unknown') throw error
-      // The handover failed without writing, so the caller falls back to deleting the holder's row. That reports the
-      // error, unless it concerned only the handover.
+      // The handover failed without writing, so the caller falls back to deleting the holder's row. The error can be
+      // dropped: if the store itself is failing, that delete reports it.
       if (this.#refusedLeases.size >= REFUSED_LEASES_MAX) this.#refusedLeases.clear()
       if (hasCode(error, 'lease-lost') || hasCode(error, 'forbidden')) this.#refusedLeases.add(leaseId)
       return undefined
@@ -112,8 +112,8 @@ export class Handovers {
       for await (const row of this.#store.range(queueRange('+lock', name), options))
         waiters.push(decodeWaiter(row))
     } catch {
-      // If the queue cannot be read, skip the handover. The caller then just deletes the holder's row, which needs no
-      // read and reports a store that is still failing.
+      // If the queue cannot be read, skip the handover. The caller then just deletes the holder's row, and that delete
+      // reports the error if the store is still failing.
       return []
     }
     const [first, ...behind] = inQueueOrder(waiters)

@@ -37,7 +37,10 @@ export async function listLocks(
 /** A page ends after this many holders and waiters, even inside the queue of one lock. */
 const PAGE_ROWS_MAX = 5_000
 
-/** Up to `limit` locks whose names follow `after`. `next` is the `after` of the next page, if there may be one. */
+/**
+ * Lists up to `limit` locks whose names sort after `after`. If `next` is defined, pass it as `after` to get the next
+ * page.
+ */
 export async function listLockPage(
   store: KeyValueStore,
   { after, limit }: { readonly after: string | undefined; readonly limit: number },
@@ -50,8 +53,8 @@ export async function listLockPage(
   for await (const row of store.range(range, options)) {
     const waiter = decodeWaiter(row)
     if (names.add(waiter.name).size > limit || waiters.length === PAGE_ROWS_MAX) {
-      // The page is full. Leave a lock whose queue was only partly read for the next page, unless it is the only lock
-      // on this one.
+      // The page is full. The current lock's queue was only partly read, so defer that lock to the next page, unless
+      // this page would then be empty.
       const complete = names.size === 1 ? waiters : waiters.filter(({ name }) => name !== waiter.name)
       return { locks: summarize(complete), next: complete.at(-1)!.name }
     }

@@ -4,11 +4,11 @@ interface LocalQueue {
   readonly waiting: Set<(wasBusy: boolean) => void>
 }
 
-/** A call's turn to go to the store. */
+/** Permission for a lock call to leave this process's in-memory queue and request the lock from the store. */
 export interface Admission {
-  /** Whether the call waited for an earlier call that held the lock or found it held. */
+  /** Whether the lock was known to be taken: this call waited behind another local call that held it or saw it held. */
   readonly wasBusy: boolean
-  /** Admits the next call. `wasBusy` is false if this call got no response from the store. */
+  /** Lets the next waiting call proceed. Pass false for `wasBusy` if this call got no response from the store. */
   leave(wasBusy: boolean): void
 }
 
@@ -19,7 +19,7 @@ export interface Admission {
 export class LocalWaitQueues {
   readonly #queues = new Map<string, LocalQueue>()
 
-  /** Resolves when the caller may go to the store. Rejects on abort. */
+  /** Waits until it is the caller's turn to request the lock from the store. Rejects if the signal fires. */
   async enter(name: string, permits: number, signal: AbortSignal | undefined): Promise<Admission> {
     signal?.throwIfAborted()
     const id = `${permits} ${name}`

@@ -287,7 +287,8 @@ describe('errors', () => {
     inVirtualTime(async ({ start, sleep }) => {
       const { dure, store } = start()
       const commit = store.commit.bind(store)
-      // A commit takes longer than the later calls have left when their turn comes.
+      // Slow down commits, so that the second and third calls, which wait behind the first, time out before the store
+      // responds to them.
       store.commit = (...args) => sleep(50).then(() => commit(...args))
       if (!responds)
         store.lease = () => Promise.reject(new DureError('unavailable', 'down', { retryable: true }))

@@ -50,8 +50,9 @@ const notInLocks = {
  */
 const SKIP_FAST_PATH_MS = 10_000
 /**
- * A call that leaves the in-memory queue just before its deadline has no time to ask the store. If the lock was busy
- * this recently, the call fails with `not-acquired` instead of blaming the store.
+ * How long a lock is assumed to be still held after another call of this process saw it held. A call that spent nearly
+ * all of `waitMs` in the in-memory queue has no time left to ask the store. Within this window it fails with
+ * `not-acquired` instead of reporting a store timeout.
  */
 const BUSY_EVIDENCE_MS = 1_000
 const CONTENDED_MAX = 1_000
@@ -86,7 +87,7 @@ export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => 
 
 interface Acquired {
   readonly held: readonly Held[]
-  /** One entry per lock. Leaving it admits the next call of this process that waits in memory for that lock. */
+  /** This call's turn in the in-memory queue of each lock. Calling `leave` lets the next local waiter proceed. */
   readonly admissions: readonly Admission[]
 }
 
@@ -149,8 +150,8 @@ export class Locks {
       }
       if (signal?.aborted) throw aborted(signal)
     } catch (error) {
-      // Release the lock, whether or not `detach` has already moved its row to a TTL. A `detach` commit that arrives
-      // later then fails its comparison.
+      // Release the lock, whether or not `detach` has already transferred it to the remote holder. If the commit of
+      // `detach` is still in flight, it will then fail its version check.
       await this.#release(acquired)
       throw asDefiniteFailure([name], error)
     }
@@ -246,7 +247,7 @@ export class Locks {
      * `not-acquired` or as an unresponsive store.
      */
     let isBlocked = true
-    /** Until this time, what the previous call of this process saw of the lock also holds for this one. */
+    /** Until this time the lock is assumed to be held, because the previous call of this process saw it held. */
     let busyUntilMs = Number.NEGATIVE_INFINITY
     let lastError: unknown
     const { clock } = this.#context.runtime

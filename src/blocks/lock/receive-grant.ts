@@ -5,8 +5,9 @@ import type { Held, LockRequest, WaitState } from './lock-request.ts'
 import { decodeWaiter, type Waiter } from './waiter.ts'
 
 /**
- * Returns the held lock if this row shows that the previous holder has handed the lock to this request. A handover on a
- * lease that may have expired is not accepted, because this process may have been paused while the lock passed on.
+ * Returns the held lock if this row shows that the previous holder has handed it to this request. The handover is
+ * ignored if our lease may have expired: this process may have been paused, and the lock may have another holder by
+ * now.
  */
 export function asGrant(row: Waiter, request: LockRequest, lease: Lease): Held | undefined {
   const { name, key, version, owner, successors } = row

@@ -72,8 +72,9 @@ export class RemoteHolders {
   }
 
   /**
-   * Calls `commit` with claims that are valid as the option `holding`. A concurrent heartbeat invalidates them, and
-   * `commit` is then called again. Throws `lease-lost` if one of the locks is not held.
+   * Calls `commit` with one claim per remote lock, to pass as the `holding` option of a write. A concurrent heartbeat
+   * invalidates those claims, in which case `commit` is called again with new ones. Throws `lease-lost` if a lock is
+   * not held.
    */
   async holding<Result>(
     locks: readonly RemoteLock[],

@@ -19,9 +19,9 @@ interface Deletion {
 }
 
 /**
- * Whether this deletion means that `predecessor`, the entry ahead in the queue, has left as the lock's holder. A
- * deletion older than that entry is ignored: the watch starts before the queue is read and keys are reused, so it
- * belongs to an earlier row.
+ * Returns whether `predecessor`, the entry ahead in the queue, held the lock when this deletion removed it. A deletion
+ * older than that entry is ignored. The watch starts before the queue is read, so it can report the deletion of an
+ * earlier row that used the same key.
  */
 export const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
   isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'

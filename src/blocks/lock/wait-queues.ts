@@ -180,8 +180,8 @@ export class WaitQueues {
 
   async #handOver(holder: Comparison, queue: KnownQueue): Promise<boolean> {
     const remaining = await this.#handovers.handOver(holder, queue, CALL)
-    // Remember the last known waiter, so that this process can join the queue again without reading it. The first
-    // remaining waiter would not do: it may be the holder by then.
+    // Remember the last known waiter, so that this process can rejoin behind it without reading the queue. Skip this if
+    // only one waiter remains, because that one may hold the lock by then.
     if (remaining !== undefined && remaining.length > 1) {
       const [id, version] = remaining.at(-1)!
       this.#grants.find(holder.key)?.recordWaiterAhead({ key: waiterKey('+lock', queue.name, id), version })
@@ -276,8 +276,8 @@ export class WaitQueues {
     const outer = ahead.find(({ owner, permits }) => isWithin(request.owner, owner) && permits === 1)
     if (outer !== undefined) throw selfDeadlockError(name)
     const watch = waiter.lease === undefined ? undefined : this.#grants.open(key, cursor)
-    // A direct handover can be expected only if the entry ahead is itself still waiting: it will know of this waiter
-    // when it releases the lock. The current holder may not.
+    // Expect a direct handover only if the entry ahead is still waiting too, because it will then know about this
+    // waiter when it releases the lock. The current holder may have acquired the lock before this waiter joined.
     const willBeGranted = position > 1 && ahead.at(-1)!.lease !== undefined && !request.isNested
     if (watch?.expectsGrant && willBeGranted && !progress.hasExpectedGrant) {
       const held = await expectGrant(watch, waiter.version, request, progress, lease)

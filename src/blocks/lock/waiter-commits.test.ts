@@ -11,7 +11,7 @@ function onSharingStore(body: (dure: Dure, processes: Processes) => Promise<void
   return inVirtualTime(async (processes) => {
     const { dure } = processes.start()
     dure.store.prefersSharedCalls = () => true
-    // The first lock of a process opens its session.
+    // Take one lock first to open the session, so that the tests do not count the commits for that.
     await dure.lock('first', () => {})
     await body(dure, processes)
   })
@@ -39,7 +39,7 @@ test('two requests for one name are not batched', () =>
       await sleep(10)
       inside--
     }
-    // Nested locks skip the local wait queue.
+    // Nest both calls in another lock, so that they bypass the in-memory wait queue and reach the store together.
     await dure.lock('outer', () => Promise.all([dure.lock('door', hold), dure.lock('door', hold)]))
     expect(most).toBe(1)
   }))

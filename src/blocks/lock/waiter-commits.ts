@@ -9,8 +9,8 @@ import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 
 /**
- * How long lock acquisitions are not batched after one found its lock taken, because one failure costs its whole batch
- * a round trip.
+ * How long batching of lock acquisitions is suspended after an acquisition finds its lock taken. Each such failure
+ * costs the whole batch an extra round trip.
  */
 const UNBATCHED_MS = 1_000
 const NO_NAMES: readonly string[] = []

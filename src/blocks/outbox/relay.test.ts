@@ -4,7 +4,7 @@ import { ReferenceEventLog } from '../../ports/event-log/reference/reference-eve
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
-/** Uses an external log with three partitions. */
+/** A stand-in for an external event log such as Kafka. Appends fail while `isDown` is set. */
 class Elsewhere extends ReferenceEventLog implements AsyncDisposable {
   isDown = false
 

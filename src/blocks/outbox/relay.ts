@@ -32,8 +32,8 @@ const WHERE = 'outbox'
  */
 const RESIGN_AFTER_MS = 10_000
 /**
- * How long after resigning as relay leader this process still reports the relay's failures in its health. If it is the
- * only candidate, it leads again within this time.
+ * How long this process keeps showing relay failures in `dure.health()` after it resigns as relay leader. This covers
+ * the gap until it is re-elected, if it is the only candidate.
  */
 const RESIGNED_MS = 3_000
 /** Maximum retry delay. While one topic keeps failing, the other topics are delayed by up to this long. */

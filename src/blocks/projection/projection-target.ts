@@ -3,8 +3,8 @@ import type { Claim } from '../core/claim/claim.ts'
 import type { Stuck } from './stuck-rows.ts'
 
 /**
- * How far one version of a projection had progressed when this was read. A batch of events is applied only if the
- * stored checkpoint is still the same.
+ * The progress of one projection version, as read from storage. A batch of events is applied only if the stored
+ * checkpoint has not changed since that read.
  */
 export interface Checkpoint {
   /** Undefined if the version has not applied any event. */

@@ -66,8 +66,8 @@ export class Projector<Data, Access> {
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
   /**
-   * Whether this projection version had a checkpoint at the last read. If it then disappears, a newer version has
-   * removed this one.
+   * Whether this projection version had a checkpoint at the last read. A checkpoint that later disappears means that a
+   * newer version has removed this version.
    */
   #hasCheckpoint = false
   /** Consecutive failures without progress. */
@@ -118,8 +118,8 @@ export class Projector<Data, Access> {
     const where = `projection ${name}`
     const failures = ++this.#failures
     if (!(error instanceof EventFailure)) {
-      // Report a transient error to `onTrouble` once it keeps recurring. Permanent errors are passed to it by
-      // `#task.failed`.
+      // Report a transient error to `onTrouble` once it has recurred several times. `#task.failed` reports permanent
+      // errors itself.
       if (failures === PROJECTION_STUCK_AFTER_FAILURES && isTransient(error)) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
       }

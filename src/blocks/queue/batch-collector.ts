@@ -62,8 +62,8 @@ export class BatchCollector<Data, Result> {
   /** For each job key, the batch that still accepts more jobs. */
   readonly #open = new Map<string | undefined, Batch<Data, Result>>()
   /**
-   * The size at which a batch of jobs with a key is full. It cannot exceed the per-key concurrency limit, so such a
-   * batch does not wait for more.
+   * The batch size for jobs that have a key. It is capped at the per-key concurrency limit, so that a batch does not
+   * wait for jobs that cannot start.
    */
   readonly #keyedSize: number
   #running = 0
@@ -179,9 +179,9 @@ export class BatchCollector<Data, Result> {
   }
 
   /**
-   * Returns for each job of a failed batch whether it runs again without using an attempt. That applies if the handler
-   * failed because another job of the batch was cancelled, which aborts that job's signal and makes the store refuse to
-   * confirm the batch.
+   * Returns, for each job of a failed batch, whether the failure is exempt from its retry limit. Cancelling one job can
+   * fail the whole batch, by aborting that job's signal or by making `tx.confirm` fail. In that case the other jobs are
+   * exempt.
    */
   async #sparedBy(error: unknown, members: readonly Member<Data, Result>[]): Promise<boolean[]> {
     const { store } = this.#context

@@ -20,7 +20,7 @@ describe.each([
   async function start(handler: (job: Job<number>) => void, { concurrency = 1, backlog = 0 } = {}) {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
-    // Statistics are written by time, and not per job.
+    // Disable statistics, because their periodic writes would distort the count of commits per job.
     const { statisticsTimer: _, ...runtime } = nodeTime
     const queue = new Dure(store, runtime).queue<number>('work')
     await queue.addMany(Array.from({ length: backlog }, (_, i) => i))
@@ -32,7 +32,7 @@ describe.each([
       return watch(range, options)
     }
     store.commit = async (transaction, options) => {
-      // The access check of `work` compares and writes nothing.
+      // Do not count the commit with which `work` checks its permissions. That commit has no comparisons and no puts.
       if (transaction.comparisons?.length || transaction.operations.some(({ kind }) => kind === 'put'))
         commits++
       await latency()

@@ -5,7 +5,7 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 const JOBS = 6
 const ATTEMPTS = 2
-/** Backoff has jitter, so each outage retries its jobs in a different order. */
+/** The number of outages to simulate. Backoff has jitter, so each one retries its jobs in a different order. */
 const OUTAGES = 40
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)

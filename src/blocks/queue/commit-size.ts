@@ -8,8 +8,8 @@ import { limits } from '../../ports/key-value/limits.ts'
 const COMMIT_BYTES_MAX = 1_500_000
 
 /**
- * Returns how many of the leading jobs fit into one commit. The first job always counts. A job may have as many
- * comparisons as operations, and the commit may have `extraComparisons` more.
+ * Returns how many jobs from the start of the list fit into one commit; the first job is always included. It assumes
+ * that no job has more comparisons than operations, and reserves room for `extraComparisons`.
  */
 export function countThatFits(
   jobs: readonly { readonly operations: readonly Operation[] }[],

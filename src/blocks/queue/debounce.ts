@@ -13,8 +13,8 @@ import { type JobContent, rowKey, type StoredJob } from './job-rows.ts'
 const KEY_CHARACTERS_MAX = 256
 const DEFAULT_MAX_FACTOR = 10
 /**
- * Bounds on how often a debounced job checks whether the previous job of its debounce key has ended. Within them, the
- * interval is a tenth of the time that it has waited so far.
+ * Bounds on the interval at which a debounced job checks whether the previous job with its debounce key has ended.
+ * Between these bounds, the interval is a tenth of the time that the job has waited so far.
  */
 const PREDECESSOR_POLL_MS = { min: 250, max: 30_000 } as const
 
@@ -169,12 +169,12 @@ export async function readDebounced<Job extends StoredJob>(
 }
 
 /**
- * Starts a claimed debounced job: from now on, adds with its debounce key create a new job. Returns the job with the
- * latest data, the time until which it has to wait, or undefined if the claim was lost. It can be repeated after any
- * error.
+ * Starts a claimed debounced job, after which adds with its debounce key create a new job. Returns the job with the
+ * latest data. If the job cannot start yet, returns the time to wait until; if the claim was lost, returns undefined.
+ * It is safe to retry after any error.
  *
- * The data is read only after the `next` row (which names the waiting job) is deleted. A commit that compared the data
- * instead would never succeed under constant adds.
+ * The data is read only after deleting the `next` row, which names the waiting job. Reading it first would need a
+ * commit conditional on unchanged data, which would never succeed under a steady stream of adds.
  */
 export async function startDebounced<Job extends StoredJob>(
   context: BlockContext,

@@ -50,7 +50,10 @@ interface CountOptions extends ReadOptions {
 /** The rows of all queues whose names begin with a letter. This excludes the internal queues of sagas. */
 const QUEUES: KeyRange = { from: utf8('+queue\0a'), to: utf8('+queue\0{') }
 const LAST_ROW_KIND = 'used'
-/** After this many rows of a kind that is not counted, the scan seeks past the rest of that kind. */
+/**
+ * When counting jobs, the scan reads this many rows of an irrelevant kind, such as results, before it seeks past the
+ * rest of them.
+ */
 const SEEK_AFTER_ROWS = 20
 /**
  * Rows read per page when counting jobs. It is small because the rest of a page is wasted when the scan skips ahead or

@@ -82,8 +82,9 @@ export class JobCompleter {
    */
   #nextBatch(written: Set<string>): Completion[] {
     const fitting = this.#pending.slice(0, countThatFits(this.#pending))
-    // A commit may write each key only once. A job can be pending twice: its claim was lost and it was claimed again,
-    // or its first outcome was stored by a commit that got no response.
+    // End the batch at the first repeated key, because a commit may write each key only once. A job can have two
+    // pending outcomes if it was claimed again, after its claim was lost or after a commit stored its first outcome
+    // without responding.
     const firstRepeat = fitting.findIndex(({ operations }) =>
       operations.some(({ key }) => written.size === written.add(text(key)).size),
     )

@@ -75,8 +75,8 @@ async function tallyUnfinished(
     else if (kind === 'group' || kind === 'job') await tally.add(row)
   }
   if (claims.size === 0) return
-  // Read the holder of each claimed job, because a job whose worker is dead does not count as running. A job whose
-  // claim has ended since the snapshot does.
+  // Read the holder of each claimed job, because a job whose worker is dead does not count as running. Jobs whose
+  // claims have ended since the snapshot are still counted as running.
   for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
     if (claims.delete(text(row.key))) await tally.add(row)
   tally.counts.running += claims.size
@@ -109,8 +109,8 @@ export class JobTally {
       return true
     }
     const position = positionOf(row.key)
-    // A `group` row without a queue position holds a job key's state or concurrency slot, and is not a job. Any other
-    // such row is malformed, and counts as a job until a worker dead-letters it.
+    // A `group` row without a queue position is not a job: it holds a job key's state or concurrency slot. A row of any
+    // other kind without a position is malformed, and counts as a job until a worker dead-letters it.
     if (position === undefined && kind === 'group') return false
     const dueAt = position?.dueAt ?? this.#nowMs
     if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) counts.running++

@@ -34,8 +34,8 @@ import { needsPreparation, prepareJob, refuseIfExhausted } from './prepare-job.t
 import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
- * How long the progress reports of jobs that run in a batch are kept if their worker dies after `tx.confirm`. That
- * commit has no room for their progress, which is stored later with their results.
+ * The TTL of the progress rows of jobs that run in a batch. The commit of `tx.confirm` has no room to update those
+ * rows, so that happens later, when the results are stored. The TTL removes them if the worker dies in between.
  */
 const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
 
@@ -107,7 +107,7 @@ export class JobExecutor<Data, Result> {
     if (prepared !== undefined) await this.#store(found, prepared)
   }
 
-  /** Interrupts the running handlers, and requeues their jobs without using an attempt. */
+  /** Interrupts the running handlers, and requeues their jobs. These attempts do not count toward the retry limit. */
   release(reason: DureError): void {
     this.#running.release(reason)
   }

@@ -16,8 +16,8 @@ import type { FailedAttempt, StoredJob } from './job-rows.ts'
 const FAILURES_MAX = 10
 const FAILURE_CHARACTERS_MAX = 300
 /**
- * The JSON-encoded bytes allowed per character of a stored error's length limit. An error may quote binary data, whose
- * JSON escapes would not fit into a row beside the largest job data.
+ * Caps the JSON-encoded size of a stored error at this many bytes times its character limit. An error that quotes
+ * binary data grows through JSON escapes, and could otherwise overflow a row that also holds large job data.
  */
 const BYTES_PER_CHARACTER_MAX = 3
 const ERROR_CHARACTERS_MAX = 2_000
@@ -105,7 +105,7 @@ export class JobFailures {
     })
   }
 
-  /** Passes the failure to the circuit breaker, and returns whether that is open. */
+  /** Reports the failure to the circuit breaker, and returns whether the breaker is open. */
   #record({ id }: StoredJob, error: unknown): boolean {
     const { breaker, onBreakerChange } = this.#dependencies
     const wasOpen = breaker.isOpen

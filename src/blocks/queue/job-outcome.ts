@@ -12,7 +12,7 @@ import { endDebounced } from './debounce.ts'
 import { dequeue, putProgress } from './job-moves.ts'
 import { DATA_BYTES_MAX, type FailedAttempt, rowKey, type StoredJob } from './job-rows.ts'
 
-/** How long the outcome of a job is kept by default, without and with an idempotency key. */
+/** How long the outcome of a job is kept by default. Jobs with an idempotency key use `IDEMPOTENT_TTL_MS` instead. */
 const OUTCOME_TTL_MS = 60 * 60_000
 const IDEMPOTENT_TTL_MS = 24 * 60 * 60_000
 /**
@@ -24,9 +24,12 @@ const PENDING_POLL_MS = 1_000
 /** The stored outcome of a job. At most one of `result`, `lost`, `error` and `pending` is set. */
 interface JobOutcome {
   readonly result?: unknown
-  /** The fencing token of the remote attempt that completed the job. It lets that worker repeat its completion. */
+  /**
+   * Set if a remote worker completed the job: the fencing token of its attempt. It is used to recognize and accept a
+   * retried `complete` call.
+   */
   readonly token?: number
-  /** Why the result of a job that is done is not available. */
+  /** Set if the job succeeded but its result is unavailable: the reason why. */
   readonly lost?: string
   /** The last error of a job that failed permanently. */
   readonly error?: string
@@ -95,8 +98,8 @@ const ttlMsOf = ({ keepMs }: Outcomes, { isOnce }: CompletedJob): number =>
   Math.max(Math.ceil(keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)), limits.ttlMsMin)
 
 /**
- * Returns the operation that stores a job's outcome. If the queue keeps no outcomes, it deletes the row instead, which
- * may mark the result as pending.
+ * Returns the operation that stores a job's outcome. If the queue keeps no outcomes (`keepMs: 0`), the operation
+ * deletes the outcome row instead, to remove any pending-result marker left by `tx.confirm`.
  */
 export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: EncodedOutcome): Operation {
   const { runtime, queue, keepMs } = outcomes

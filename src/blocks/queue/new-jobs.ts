@@ -75,7 +75,7 @@ export interface NewJob {
   readonly stored: JobContent
 }
 
-/** The values that `add` copies before its first `await`. */
+/** The values of a new job that `add` copies before its first `await`, so that the caller cannot change them later. */
 export interface Captured {
   readonly data: Uint8Array
   readonly moment: Moment

@@ -15,8 +15,9 @@ export const needsPreparation = ({ debounce, expiresAt, hasProgress, isLost }: C
   debounce !== undefined || expiresAt !== undefined || hasProgress === true || isLost === true
 
 /**
- * Applies expiry and debounce to a claimed job, and reads its progress. Returns the job as its handler gets it, a
- * completion if the handler is not to run, or undefined if the claim is lost. It can be repeated after any error.
+ * Applies expiry and debouncing to a claimed job, and reads its progress. Returns the job to pass to the handler. If
+ * the handler must not run, returns the writes to store instead; if the claim is lost, returns undefined. It is safe to
+ * retry after any error.
  */
 export async function prepareJob(
   context: BlockContext,

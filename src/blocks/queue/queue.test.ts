@@ -194,7 +194,7 @@ test('the rate limit is shared by all workers', async () => {
   )
   await all[0]!.queue('mails').addMany(Array.from({ length: 12 }, (_, i) => i))
   await expect.poll(() => started.length, { timeout: 20_000 }).toBe(12)
-  // Two at a time, every 100 ms.
+  // The rate limit admits two jobs every 100 ms, so 12 jobs take about 500 ms to start.
   expect(started.at(-1)! - started[0]!).toBeGreaterThanOrEqual(480)
   for (const worker of workers) await worker[Symbol.asyncDispose]()
 })

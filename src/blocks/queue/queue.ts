@@ -374,7 +374,7 @@ export class Queue<Data, Result = void> {
     return countJobs(this.#context, this.name, options)
   }
 
-  /** Lists the jobs that have failed permanently, sorted by id. The loop may take any time, and may replay or discard them. */
+  /** Lists permanently failed jobs, sorted by id. It is safe to iterate slowly, and to replay or discard meanwhile. */
   deadLetters(options?: DeadLetterOptions): AsyncIterable<DeadLetter<Data>> {
     return readDeadLetters<Data>(this.#context, this.name, (bytes) => this.#read(bytes), options)
   }

@@ -8,8 +8,8 @@ import { partRange, rowKey } from './job-rows.ts'
 /** The watch for cancellations starts only once a job has run this long, so a worker with short jobs needs none. */
 const WATCH_AFTER_MS = 100
 /**
- * Maximum number of cancellations that are remembered for unknown attempts. A cancellation may arrive before the
- * response to the claim of its job.
+ * Maximum number of cancellations remembered for attempts that this worker has not started yet. A job's cancellation
+ * can reach the worker before the response to the request that claimed the job.
  */
 const EARLY_CANCELLATIONS_MAX = 1_000
 

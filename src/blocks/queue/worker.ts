@@ -119,7 +119,10 @@ export class Worker<Data, Result> implements AsyncDisposable {
     if (flushing !== undefined) await flushing
   }
 
-  /** Aborts the signals of the running handlers, and requeues their jobs without using an attempt. */
+  /**
+   * Aborts the signals of the running handlers, and requeues their jobs. These attempts do not count toward the retry
+   * limit.
+   */
   release(reason: DureError): void {
     this.#executor.release(reason)
   }

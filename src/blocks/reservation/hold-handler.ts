@@ -62,16 +62,17 @@ export function holdHandler<Body>(
         const { value: before } = await tx.get(states, key)
         const next = transition(phase, before)
         if (typeof next === 'object') return next
-        // A cancel may arrive before its try. Then no handler runs, and the recorded state rejects the later try. The
-        // body is copied because the transaction may be retried, and must not see the mutations of this attempt.
+        // If a cancel request arrives before its try request, skip the handler; the recorded state will reject the late
+        // try. The handler gets a copy of the body, so that a retry of the transaction does not see this attempt's
+        // mutations.
         if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, copyValue(body), key)
         tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: RETENTION_MS })
         return { status: 200, text: next }
       })
     } catch (error) {
       const response = errorResponse(phase, error)
-      // An application error in `try` is the regular way to decline a reservation, so it goes to `onError` only if it
-      // is evidently a bug. All other errors always do.
+      // Report the error to `onError`, unless the application threw it in `try`, which is the normal way to decline a
+      // reservation. Evident bugs, such as a `TypeError`, are reported even then.
       if (phase !== 'try' || error instanceof DureError || BUGS.has(errorDetails(error).name))
         onError?.(response.status, error)
       return response

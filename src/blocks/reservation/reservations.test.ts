@@ -118,7 +118,7 @@ test('a failed request is retried, and a reservation that times out is cancelled
     const body = JSON.parse((await request.toArray()).join(''))
     const { 'dure-hold': key, 'dure-phase': phase } = request.headers
     const { status, text } = await respond(`${key}`, `${phase}`, body)
-    // Some requests fail after they have taken effect.
+    // The first request takes effect but gets a 500 response.
     response.writeHead(++requests === 1 ? 500 : status).end(text)
   }).listen(0, '127.0.0.1')
   servers.push(flaky)

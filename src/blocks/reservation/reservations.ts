@@ -62,7 +62,10 @@ interface Decision {
   readonly taken?: readonly number[]
 }
 
-/** A message to the coordinator saga. Its fields, its name `told` and the step names are a stored format. */
+/**
+ * A message to the coordinator saga. Do not rename its fields, the message name `told` or the saga's steps, because all
+ * are stored.
+ */
 type CoordinatorMessage = Branch | Decision
 
 /**
@@ -188,9 +191,9 @@ export class Reservations {
   }
 
   /**
-   * Sends a message to the coordinating saga. It has no timestamp, so the saga receives it unless it has stopped
-   * waiting, which `#isLate` detects. With a timestamp, the saga could ignore a participant as late without this
-   * process noticing, and that participant's hold would never be cancelled.
+   * Sends a message to the coordinating saga, deliberately without a timestamp. The saga then receives it unless it has
+   * already stopped waiting, which `#isLate` detects. A timestamped message could be ignored as late without this
+   * process noticing, and its participant's hold would never be cancelled.
    */
   async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
@@ -208,8 +211,8 @@ export class Reservations {
   }
 
   /**
-   * Returns the decision (confirm or cancel) once all participants have applied it. After `waitMs`, it is enough that
-   * the coordinating saga has started to send it.
+   * Waits until all participants have applied the decision (confirm or cancel), and returns it. After `waitMs` it stops
+   * waiting, and returns the decision if the coordinating saga has at least started to send it.
    */
   async #decisionOf(
     run: SagaRun<'cancel' | 'confirm'>,

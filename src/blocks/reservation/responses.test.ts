@@ -56,7 +56,7 @@ test('no try is sent after the saga has timed out by a clock that is ahead', () 
       const isTry = new Headers(headers).get(holdHeaders.phase) === 'try'
       if (isTry) tried.push(url)
       else isCancelling = true
-      // The saga keeps retrying the cancel, so it still accepts messages.
+      // Fail every cancel request, so that the coordinating saga keeps running and still accepts messages.
       return new Response(null, { status: isTry ? 200 : 500 })
     },
   )

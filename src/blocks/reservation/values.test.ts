@@ -23,7 +23,7 @@ test('a participant sees the body as it was at the call, in each phase and each 
           seen.push([...body])
           body.push('mutated')
           await tx.get(counter, 'a')
-          // A conflict, so that the transaction runs again.
+          // Cause a write conflict in the first attempt, so that the transaction runs again.
           if (seen.length === 1) await start().dure.keyspace<number>('counter').put('a', 1)
         }
         respond = holdHandler(dure, { try: note, confirm: note, cancel: note })

@@ -81,7 +81,8 @@ test.each(['step', 'undo'])(
       const logger = recordingLogger()
       const signals: AbortSignal[] = []
       const attempts = new Set<number>()
-      // More releases than the lost claims that would make the saga stuck.
+      // This exceeds the number of lost claims that makes a saga stuck, to check that a release at shutdown does not
+      // count as one.
       const RELEASES = 25
       const handler = ({ signal, attempt }: { signal: AbortSignal; attempt: number }) => {
         attempts.add(attempt)

@@ -120,8 +120,8 @@ const listOptionNames: Names<ListSagasOptions> = {
 }
 
 /**
- * Lists the sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. Each page is a read
- * of its own, so the caller's loop may take any time.
+ * Lists the sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. No snapshot is
+ * held between pages, so the caller may iterate as slowly as it likes.
  */
 export async function* listSagas(
   context: BlockContext,

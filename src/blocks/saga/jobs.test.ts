@@ -11,7 +11,7 @@ import type { JobsOptions } from './steps.ts'
 const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const hang = (): Promise<never> => new Promise(() => {})
 
-/** The rows of fan-outs, in queues and in sagas. */
+/** Returns the keys of all bookkeeping rows of `steps.jobs`, both in queues and in sagas. */
 async function fanOutRows(store: KeyValueStore): Promise<string[]> {
   const keys: string[] = []
   for await (const { key } of store.range(prefixRange(utf8('+')))) keys.push(text(key))

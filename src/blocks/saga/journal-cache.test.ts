@@ -43,7 +43,7 @@ test('a saga that loops with sleeps does not read its journal on each wake', () 
     await sleep(31 * SLEEP_MS)
     expect(await run.result()).toBe(435)
     expect(replays).toBeGreaterThan(30)
-    // Reading the journal on each wake would take 960 rows.
+    // Without the cache, rereading the journal each time the saga resumes would read 960 rows.
     expect(counted.rows).toBeLessThan(30)
   }))
 

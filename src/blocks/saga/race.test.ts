@@ -25,7 +25,7 @@ async function resultOf(
     const first = await saga.work({ replayEachStep })
     const run = await saga.start(undefined, { id: 'b-1' })
     const sending = sends.map(([atMs, name, data]) => sleep(atMs).then(() => run.send(name, data)))
-    // A message is rejected once the saga has ended.
+    // Ignore failed sends, because the saga may end before all messages are sent.
     const sent = Promise.allSettled(sending)
     await sleep(500)
     if (hasOutage) await first[Symbol.asyncDispose]()

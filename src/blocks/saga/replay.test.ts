@@ -9,7 +9,10 @@ import { logRange } from './storage/saga-rows.ts'
 
 const DAY_MS = 24 * 3_600_000
 
-/** A saga that has reserved inside `around`, and is suspended until it is paid. */
+/**
+ * Starts an order saga that runs its `reserve` step inside the wrapper `around`, and is then suspended until the
+ * message `paid` arrives.
+ */
 async function suspended(
   { start, sleep }: Processes,
   around: (reserve: () => Promise<unknown>, dure: ReturnType<typeof start>['dure'], steps: Steps) => unknown,

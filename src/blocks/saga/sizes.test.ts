@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { open } from '../../app/open.ts'
 
-// The reference model is too slow for so many rows.
+// Use a real store on disk, because the in-memory reference store is too slow for this many rows.
 const directory = mkdtempSync(join(tmpdir(), 'dure-sagas-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
@@ -21,7 +21,7 @@ test('compensations that always fail block none of a thousand healthy sagas', as
   })
   await using _working = await trip.work({ concurrency: 20 })
   const book = (guest: number) => trip.start(guest, { id: `${guest}` })
-  // They are first in the queue, and outnumber the worker's concurrency slots.
+  // Start the failing sagas first, and more of them than the worker has concurrency slots.
   const broken = await times(30, (i) => book(-1 - i))
   const healthy = await times(1_000, book)
   for (const [guest, run] of healthy.entries()) expect(await run.result()).toBe(guest)

@@ -146,7 +146,7 @@ test('a function that catches every error in a loop can be cancelled', () =>
     await expect(run.result()).rejects.toMatchObject({ code: 'undone' })
   }))
 
-// Vitest fails the run on an unhandled rejection.
+// This test needs no assertion about unhandled rejections, because Vitest fails the run if one occurs.
 test('a failed step may be awaited later, also through a helper function', () =>
   inVirtualTime(async ({ start }) => {
     const mail = (steps: Steps, name: string) =>

@@ -33,7 +33,7 @@ test('mutating inputs, results and messages changes no outcome', () =>
     fc.asyncProperty(jsonItems, fc.constantFrom(...schemas), fc.boolean(), (items, options, replayEachStep) =>
       inVirtualTime(async ({ start, sleep }) => {
         const { dure } = start()
-        /** Passes a new box, and mutates it as soon as the call has returned. */
+        /** Passes a fresh object to `call`, and mutates that object as soon as `call` returns. */
         const passing = <Result>(call: (box: Box) => Result): Result => {
           const box = structuredClone({ items })
           const result = call(box)

@@ -22,7 +22,7 @@ export async function* scheduleNames(
   }
 }
 
-/** Returns undefined if the schedule does not exist. */
+/** Reads a schedule's state and recent runs. Returns undefined if the schedule does not exist. */
 export async function inspectSchedule(
   store: KeyValueStore,
   name: string,

@@ -19,7 +19,7 @@ test('differences that persist across two passes are repaired, and the result is
       {
         source: () => products.list(),
         async *target() {
-          // This update was in flight during the first pass.
+          // Simulate an update that is still in flight during the first pass, and arrives before the second.
           if (++passes === 2) await index.put('pot', { price: 30 })
           yield* index.list()
         },

@@ -32,8 +32,8 @@ import type { ScheduledRun } from './scheduled-run.ts'
  */
 const WAIT_MS_MAX = 30_000
 /**
- * The longest wait for the next run that is a plain sleep. During a longer wait, the leader watches for the schedule's
- * removal, so that it can give up the leadership to a new schedule of the same name.
+ * If the next run is due within this time, the leader simply sleeps. During a longer wait it also watches for the
+ * schedule's removal, so that it can give up the leadership to a new schedule of the same name.
  */
 const UNWATCHED_MS = 1_000
 const RETRY_DELAY_MS = 1_000
@@ -71,8 +71,8 @@ export class ScheduleLeader {
    */
   #knownRemoval: Promise<Version | undefined>
   /**
-   * When this process became the leader. If it has changed the schedule's expression, runs that were missed before this
-   * time are still computed from the stored expression, and later ones from the new expression.
+   * When this process became the leader. If this process declares a different schedule expression than the stored one,
+   * the stored expression applies to runs missed before this time, and the new one to later runs.
    */
   #leadingSinceMs = 0
   #isDraining = false
@@ -228,8 +228,8 @@ export class ScheduleLeader {
     if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
       return
     if (Object.keys(outcome).length === 0) return
-    // Store the run's result or error separately if a transaction in the handler has already recorded the run as
-    // finished, because that record was written before the handler returned.
+    // A transaction in the handler may already have recorded the run as finished. That happened before the handler
+    // returned, so add its result or error to the record now.
     const recorded = await this.#options.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }
@@ -294,7 +294,7 @@ function formatResult(value: unknown): string {
   try {
     shown = typeof value === 'string' ? value : JSON.stringify(value)
   } catch {
-    // The result is only shown to operators, so one that is not JSON is described instead.
+    // The result is not JSON-serializable. It is only shown to operators, so fall back to a description.
   }
   return (shown ?? described(value)).slice(0, RESULT_CHARACTERS_MAX)
 }

@@ -88,7 +88,7 @@ test('a delayed duplicate write does not move the schedule back', async () => {
   const writes = commit.mock.calls.filter(([{ operations }]) =>
     text(operations[0]!.key).startsWith('+schedule'),
   )
-  // These writes create the schedule, start the first run and finish it.
+  // Resend the first three writes (create the schedule, start the first run, finish it). None of them may commit again.
   const again = await Promise.all(writes.slice(0, 3).map(([write]) => store.commit(write)))
   expect(again.map(({ committed }) => committed)).toEqual([false, false, false])
 })
@@ -111,7 +111,7 @@ test.for([
     await expect.poll(async () => (await readSchedule(store, 'report'))?.dueAt).toBeGreaterThan(0)
     await before[Symbol.asyncDispose]()
     const { dueAt } = (await readSchedule(store, 'report'))!
-    // Two and a half hours after the first missed due time.
+    // Advance the clock to two and a half hours after the next due time, so that three runs are missed.
     setClock(dueAt + 2.5 * hour - Date.now())
     const after = start()
     await expect

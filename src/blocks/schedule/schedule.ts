@@ -34,7 +34,7 @@ export interface ScheduleOptions {
    * recorded, and is not retried.
    */
   readonly onError?: (error: unknown) => void
-  /** Called for the same errors, in the format that `webhook(url)` accepts. */
+  /** Called for the same errors as `onError`. Pass `webhook(url)` to notify an operator. */
   readonly onTrouble?: OnTrouble
 }
 

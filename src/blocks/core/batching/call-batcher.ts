@@ -17,8 +17,8 @@ export interface Footprint {
 }
 
 /**
- * Sends a batch, and returns a response for each request in order. In a batch of several, undefined means that the
- * request must be sent again alone.
+ * Sends a batch, and returns one response per request, in order. If the batch has several requests, an undefined
+ * response means that its request must be sent again alone.
  */
 export type Send<Call, Result> = (
   requests: readonly Call[],
@@ -103,8 +103,8 @@ export class CallBatcher<Call extends BatchedCall, Result> {
         for (const { reject } of members) reject(error)
         return
       }
-      // The store refused the batch, because of one request or only because of its size. Batching is suspended for a
-      // while, and each request is retried alone.
+      // The store refused the batch, either because of one of its requests or because the batch was too large. Suspend
+      // batching for a while, and retry each request alone.
       this.#suspendedUntilMs = this.#clock.monotonicMs() + SUSPEND_MS
     }
     for (let i = 0; i < members.length; i++) members[i]!.resolve(responses[i] ?? this.sendAlone(requests[i]!))

@@ -19,8 +19,8 @@ const LIVENESS_TIMEOUT_MS = 10_000
 export interface Session {
   readonly lease: Lease
   /**
-   * Every write that acquires a claim compares this row. Rewriting it fences off abandoned writes that may still be in
-   * flight, so that they cannot commit later.
+   * Every write that acquires a claim is conditional on this row's version. Rewriting the row therefore prevents
+   * abandoned writes that are still in flight from committing later.
    */
   readonly fencingRow: Comparison
 }
@@ -61,7 +61,8 @@ export class ClaimSession {
   /** Fences the session: once this resolves, no in-flight write that compares its fencing row can commit. */
   async fence(session: Session): Promise<void> {
     while (!session.lease.signal.aborted && (await this.#settled()) === session) {
-      // Rewrites run one at a time. Of two concurrent ones, the older version might be recorded as the current one.
+      // Rewrite the fencing row one call at a time. If two rewrites ran concurrently, the older row version might be
+      // recorded as the current one.
       await (this.#rewriting ??= this.#rewriteFencingRow(session).finally(
         () => (this.#rewriting = undefined),
       ))
@@ -79,8 +80,9 @@ export class ClaimSession {
   }
 
   /**
-   * Removes rows that are attached to the lease. The lease may outlive their owner, so `remove` is retried until it
-   * succeeds or the lease ends. Resolves after the first attempt.
+   * Calls `remove` to delete a closed worker's rows, which are attached to this process's lease. The lease may outlive
+   * the worker, so a failure is retried in the background until it succeeds or the lease ends. Resolves after the first
+   * attempt.
    */
   async removeLeasedRows(remove: () => Promise<unknown>): Promise<void> {
     const lease = this.current?.lease

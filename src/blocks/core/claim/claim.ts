@@ -29,9 +29,9 @@ export interface Confirmation {
   /** Called when the operations have been committed. */
   readonly confirmed: () => void
   /**
-   * Set for a claim that can end without a change to its rows, which a commit's comparisons would not detect. It is
-   * called just before a commit compares the rows, and throws if the claim has ended. The function that it returns is
-   * called once the outcome of that commit is known.
+   * A hook for claims that can end while their rows stay unchanged, so that a commit's version checks would still pass.
+   * It is called just before such a commit, and throws if the claim has ended. It returns a callback to call once the
+   * commit's outcome is known.
    */
   readonly beforeCommit?: () => () => void
 }
@@ -99,8 +99,8 @@ export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonl
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]
 
 /**
- * Sends a commit that compares the rows of these claims. `isFinal` is false if an enclosing transaction decides the
- * outcome later. Throws `lease-lost` for a claim that is known to have ended.
+ * Runs `commit`, which is conditional on these claims, after calling their `beforeCommit` hooks. Pass `isFinal: false`
+ * if an enclosing transaction can still roll it back. Throws `lease-lost` for a claim that is known to have ended.
  */
 export async function commitHolding<Result extends Pick<CommitResult, 'committed'>>(
   claims: readonly Claim[],

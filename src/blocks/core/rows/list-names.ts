@@ -3,8 +3,8 @@ import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-va
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
 /**
- * Lists the distinct key segments between `prefix` and the next zero byte. It needs one small read per name, however
- * many rows the name has.
+ * Lists the distinct names in keys of the form `<prefix><name>\0…`. It needs one small read per name, however many rows
+ * share that name.
  */
 export async function* listNames(
   store: KeyValueStore,

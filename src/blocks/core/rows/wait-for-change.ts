@@ -22,13 +22,13 @@ export async function waitForChange(
     readonly from: Cursor
     readonly waitMs: number
     /**
-     * How long to wait while the range has no change at all. Once a change arrives that `isRelevant` ignores, the wait
-     * is limited to `waitMs` from then on.
+     * The timeout that applies instead of `waitMs` while nothing in the range changes. After the first change that
+     * `isRelevant` rejects, the remaining wait is at most `waitMs`.
      */
     readonly quietMs?: number
     /**
-     * Set this if `waitMs` is only a polling interval. It is the delay after which the caller's result could change
-     * without any write. See `pollTimers`.
+     * The delay after which the caller's result could change without any write. Set it if `waitMs` is only a polling
+     * interval, so that a virtual clock can skip the polls until then. See `pollTimers`.
      */
     readonly dueInMs?: number
     readonly signal: AbortSignal

@@ -45,7 +45,10 @@ export class Duplicates {
     await context.store.commit({ operations }, this.#call.options())
   }
 
-  /** Returns the keys of the rows that share each value, and unless `readOnly`, forgets the values that are unique again. */
+  /**
+   * Returns, for each duplicated value, the keys of the rows that share it. Unless `readOnly` is set, it also deletes
+   * the records of values that are unique again.
+   */
   async list({ readOnly = false } = {}): Promise<string[][]> {
     const found: string[][] = []
     const prefix = this.#entry(DUPLICATE)

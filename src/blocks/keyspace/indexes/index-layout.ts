@@ -4,15 +4,15 @@ import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import { type Binary, bytesOf, toBinary } from './index-value.ts'
 
 /**
- * Replaces the value in an index entry's key to mark the row as not indexed yet, because it was written by a process
- * that does not declare this index.
+ * A marker that stands in place of the index value in an entry's key. It means that the row is not indexed yet, because
+ * its writer does not declare this index.
  */
 export const PENDING = '\x02'
-/** Replaces the value in an index entry's key to record that the row cannot be indexed. */
+/** A marker that stands in place of the index value in an entry's key. It means that the row cannot be indexed. */
 export const SKIPPED = '\x03'
 /**
- * Precedes the value in an entry's key, with no row key after it, to record that several rows have this value in a
- * unique index.
+ * A marker for a violated unique index. An entry whose key ends with this marker and an index value, without a row key,
+ * records that several rows have that value.
  */
 export const DUPLICATE = '\x04'
 

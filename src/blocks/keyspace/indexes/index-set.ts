@@ -61,8 +61,8 @@ export class IndexSet {
     // Definitions read inside an SQL transaction are not cached or shared with other calls: the transaction may be
     // rolled back, and other connections may be blocked by it.
     if (call.isInSqlTransaction) return declareIndexes(this.space, call)
-    // Concurrent first calls share one load, or they would all try to store the index definitions. If that load fails,
-    // each loads for itself.
+    // Concurrent first calls share one load, so that they do not all try to store the index definitions. If the shared
+    // load fails, each call starts its own.
     if (this.#catalog === undefined && this.#firstLoad !== undefined) {
       const shared = await unlessAborted(this.#firstLoad, call.options().signal).catch(() => undefined)
       if (shared !== undefined) return shared

@@ -176,8 +176,8 @@ class Receipt {
       fingerprint: number
       existed: boolean[]
     }
-    // A retry of the same write gets the stored result. That result was written in the same commit as the rows, so its
-    // version is also theirs.
+    // A retry of the same write gets the stored result. The result and the rows were written in one commit, so they
+    // have the same version.
     if (fingerprint === this.#fingerprint) return { committed: true, version: stored.version, existed }
     return refuseArgument(
       `the idempotency key ${JSON.stringify(this.#name)} was already used for a different write`,

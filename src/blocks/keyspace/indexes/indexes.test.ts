@@ -178,7 +178,7 @@ test('a unique index on many rows is enforced against those indexed so far, and 
 
   await expect(items.index('code').ready()).rejects.toThrow('the keys "a" and "late" have the same value')
   expect(events).toEqual(['not-unique'])
-  // Another process learns of them too.
+  // Another client also sees the duplicates.
   expect(await stalled.index('code').state()).toMatchObject({ state: 'ready', duplicates: [['a', 'late']] })
   await plain.delete('a')
   await items.index('code').ready()

@@ -65,13 +65,16 @@ export interface IndexState {
    * reasons.
    */
   readonly skipped: readonly string[]
-  /** For up to 100 values that several rows have in a ready unique index, the keys of up to 10 of those rows. */
+  /**
+   * The violations of a unique index that is ready: one list of row keys per duplicated value. It has at most 100 lists
+   * of 10 keys.
+   */
   readonly duplicates: readonly (readonly string[])[]
 }
 
 /**
- * Returns what an index needs to read inside an attempt of `dure.transact`, so that the commit validates those reads.
- * The transaction object holds this function as its `[internal]` member.
+ * Lets an index read inside an attempt of `dure.transact`, by returning read methods whose results the commit
+ * validates. The transaction object exposes this function as its `[internal]` member.
  */
 export type JoinIndexRead = (set: IndexSet) => { readonly call: IndexCall; readonly reads: TransactionReads }
 
@@ -93,8 +96,8 @@ const misplaced = {
 }
 const SKIPPED_KEYS_MAX = 100
 /**
- * Maximum number of reads by `get` while it finds only an index entry whose row has changed. It reads again because
- * another row may have taken the value.
+ * Maximum number of lookups in one `get`. If a lookup finds only a stale index entry, it is repeated, because the value
+ * may have moved to another row.
  */
 const GET_ATTEMPTS = 3
 
@@ -192,8 +195,9 @@ export class KeyspaceIndex<Value, By = IndexValue> {
   }
 
   /**
-   * Waits until the index is built, and includes all earlier writes of other programs. It has no timeout by default.
-   * Throws `not-unique` while several rows have the same value in a unique index; the index is usable nevertheless.
+   * Waits until the index is built and reflects all earlier writes, including those of programs that do not maintain
+   * it. There is no timeout by default. Throws `not-unique` while several rows have the same value in a unique index;
+   * the index is usable nevertheless.
    */
   async ready(options: CallOptions = {}): Promise<void> {
     validateCallOptions(options)

@@ -73,8 +73,8 @@ interface RowState {
 const NEW_ROW: RowState = { record: NO_RECORD, version: absent, isMarked: false }
 
 /**
- * How long the first write waits for a unique index to be built. Once it is, the write need not scan the rows to check
- * uniqueness.
+ * How long the first write waits for a unique index to be built. A finished index saves the write from scanning the
+ * rows to check uniqueness.
  */
 const UNIQUE_BUILD_WAIT_MS = 1_000
 /**
@@ -84,8 +84,8 @@ const UNIQUE_BUILD_WAIT_MS = 1_000
 const UNIQUE_SCAN_ROWS_MAX = 1_000
 
 /**
- * The number of index entries that one unique value is expected to have at most. The first read is limited accordingly,
- * because some engines batch range reads with a small limit into one request.
+ * The row limit of the first read of a unique value's index entries. A value rarely has more, and some engines can
+ * batch range reads into one request only if their limits are small.
  */
 const USUAL_HOLDERS_MAX = 4
 
@@ -216,7 +216,7 @@ export class WritePlanner {
     return { ...prefixRange(layout.entry(slot)), rows: held }
   }
 
-  /** A unique index that this process declares, although it is being dropped. */
+  /** Returns the name of a unique index that is being dropped but that this process still declares, if any. */
   #droppingUnique({ stored }: Catalog): string | undefined {
     const { declared } = this.#space
     return stored.find(({ name, state }) => state === 'dropping' && declared.get(name)?.unique)?.name
@@ -297,9 +297,9 @@ export class WritePlanner {
   }
 
   /**
-   * Scans the rows of a keyspace whose unique index is still being built, and throws `not-unique` if one has a value
-   * that is being written. A row that is written after the scan gets an index entry, or a marker that it is not indexed
-   * yet (a pending entry or a change mark), and the commit's comparisons detect all three.
+   * Checks uniqueness by scanning the rows while a unique index is still being built, and throws `not-unique` for a
+   * duplicate. A row written after the scan is not missed: it gets either an index entry or a not-yet-indexed marker (a
+   * pending entry or a change mark), and the commit's comparisons detect both.
    */
   async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
     const claims = this.#claimsToScan(catalog, all)

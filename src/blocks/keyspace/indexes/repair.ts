@@ -79,8 +79,8 @@ export class Repair {
   }
 
   /**
-   * Removes index entries that disagree with their rows, if this process may write. The row's index metadata may no
-   * longer list such an entry, because the two expire separately.
+   * Removes index entries that disagree with their rows, if this process has write access. Reindexing the rows is not
+   * enough: a row's index metadata expires separately from its entries, and may no longer list a stale one.
    */
   async staleEntries(entries: readonly { readonly slot: Slot; readonly key: Binary }[]): Promise<void> {
     const { context, layout } = this.#space

@@ -21,8 +21,8 @@ export interface RowChange {
   readonly slots: readonly Slot[]
   readonly before: RowRecord
   /**
-   * Whether the row was written since its index metadata (`before`) was stored. All its index entries are then written
-   * again, because its expiry may differ.
+   * Whether the row was written since its index metadata (`before`) was stored. If so, all its index entries are
+   * rewritten, because the row's expiry may have changed.
    */
   readonly isWritten: boolean
   readonly isMarked: boolean
@@ -39,8 +39,8 @@ export function rowOperations(layout: IndexLayout, catalog: Catalog, change: Row
   for (const slot of before.slots)
     if (!slots.includes(slot)) operations.push({ kind: 'delete', key: layout.entry(slot, key) })
   for (const slot of slots) {
-    // While an index is being built, always write the entry. The row's metadata may list it although it was deleted
-    // with a dropped index of the same name.
+    // While an index is being built, write the entry even if the row's metadata already lists it. The listed entry may
+    // have been deleted when an earlier index of the same name was dropped.
     const isBuilding = catalog.find(indexOfSlot(slot))?.state === 'building'
     if (isWritten || !before.slots.includes(slot) || isBuilding)
       operations.push({ kind: 'put', key: layout.entry(slot, key), value: EMPTY, ...expiry })
@@ -54,7 +54,7 @@ export function rowOperations(layout: IndexLayout, catalog: Catalog, change: Row
     operations.push({ kind: 'put', key: layout.record(key), value, ...expiry })
   }
   if (change.isMarked) operations.push({ kind: 'delete', key: layout.mark(key) })
-  // Drop operations whose key is too long, which can happen even for an entry without an index value. Such a row has
+  // Drop operations whose key exceeds the size limit, which a long row key alone can cause. The affected row has
   // already been rejected or reported.
   return operations.filter((operation) => operation.key.length <= limits.keyBytesMax)
 }

@@ -65,7 +65,7 @@ test('paging continues after a split, and a partition without a majority is skip
   const { next } = await keyspace().query({ sort: 'price', limit: 3 })
   await dure.splitKeyspace('items', { at: 'b' })
   expect(await pagesOf({ sort: 'price', after: next })).toBe('hq ic')
-  // Only the second partition has replicas on both nodes.
+  // Only partition 2 has replicas on both node 4 and node 5, so only that partition loses its majority.
   await cluster.kill(4)
   await cluster.kill(5)
   await cluster.sleep(3_000)

@@ -23,7 +23,10 @@ const CLOSE_TIMEOUT_MS = 1_000
 /** For each client, the recorders that hold unwritten queue statistics, by queue name. */
 const recorders = new WeakMap<Monitor, Map<string, ActivityRecorder>>()
 
-/** Counts an attempt in memory. It is stored within 10 seconds, by `flushActivity`, or when the client closes. */
+/**
+ * Counts a job attempt in memory. The counts are stored within 10 seconds, or earlier if `flushActivity` is called or
+ * the client closes.
+ */
 export function recordAttempt(context: BlockContext, queue: string, attempt: EndedAttempt): void {
   if (context.runtime.statisticsTimer === undefined) return
   const monitor = monitorOf(context)

@@ -71,8 +71,8 @@ export class ClaimWriter {
   }
 
   /**
-   * Handles a claim commit that failed its comparisons: notes whether the queue is paused, and recovers the session. It
-   * takes the versions that the commit found, which begin with those of `preconditions`.
+   * Handles a claim commit that failed its comparisons: records whether the queue is paused, and recovers the session.
+   * The second argument lists the row versions that the commit found, starting with the fencing row and the pause flag.
    */
   refused({ session }: ClaimAttempt, [fencingRow, halt = absent]: readonly Version[]): Promise<void> {
     this.isPaused ||= halt !== absent
@@ -86,9 +86,9 @@ export class ClaimWriter {
   }
 
   /**
-   * Finds out which rows were claimed by a commit that got no response. It fences the session, so that the commit
-   * cannot be applied later, and returns the rows that it wrote, without their holder labels. If the session ends
-   * first, other workers recover these rows.
+   * Returns the rows that were claimed by a commit whose response was lost, without their holder labels. It first
+   * fences the session, so that the commit cannot be applied later. If the session ends before that, it returns no
+   * rows, and other workers recover them.
    */
   async findWritten({ session, holder }: ClaimAttempt): Promise<StoredRow[]> {
     const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }

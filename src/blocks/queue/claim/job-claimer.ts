@@ -31,8 +31,8 @@ import { WorkFinder } from './work-finder.ts'
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
 /**
- * After claims that started no job, the next claim requests more rows than there are free concurrency slots, up to this
- * many. That happens with turns (a job key's position in the round-robin order) whose key cannot start a job yet.
+ * The row limit when a claim asks for more rows than the worker has free concurrency slots. It does so after claims
+ * that started no job, to get past job keys that are next in the round-robin order but cannot start a job yet.
  */
 const SURPLUS_TURNS_MAX = 64
 
@@ -140,7 +140,8 @@ export class JobClaimer {
         options,
       )
       if (result.committed) return { isAdded: true, claimed: writer.claimed(attempt, stored, result.version) }
-      // An error can be ignored here: the next claim finds the same mismatch, handles it again, and reports any error.
+      // Ignore an error from this session recovery. The next claim fails the same comparison, repeats the recovery, and
+      // reports any error.
       void writer.refused(attempt, result.found).catch(() => undefined)
       return {}
     } catch (error) {
@@ -281,8 +282,8 @@ export class JobClaimer {
     )
     const last = work.rows.at(-1)?.key
     const position = work.mayHaveMore && last !== undefined ? positionOf(last) : undefined
-    // Jobs without a key are not ordered against the round-robin turns of job keys at the same priority. So if the last
-    // row is such a job, the returned position sets no limit on the due time of turns.
+    // Within a priority, jobs without a key have no fixed order relative to jobs with one. So if the last claimed row
+    // is a job without a key, its due time must not limit which keyed jobs may start.
     return position && kindOf(last!) === 'job' ? { ...position, dueAt: Number.POSITIVE_INFINITY } : position
   }
 

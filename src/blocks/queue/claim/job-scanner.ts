@@ -22,8 +22,8 @@ const READ_BYTES_MAX = 4 << 20
  */
 export const HOLDER_POLL_MS = 1_000
 /**
- * Minimum interval between two scans of the queue from its very start. `FULL_SCAN_COST_FACTOR` lengthens it, so that
- * such scans take at most about a twentieth of the time.
+ * Minimum interval between two full scans of the queue. After a slow scan the interval is longer (see
+ * `FULL_SCAN_COST_FACTOR`), so that a worker spends at most about 5% of its time on full scans.
  */
 const FULL_SCAN_INTERVAL_MS = 1_000
 export const FULL_SCAN_COST_FACTOR = 20

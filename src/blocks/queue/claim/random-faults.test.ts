@@ -15,9 +15,15 @@ const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DURE_QUEUE_SEEDS ?
   .map(Number)
 const JOBS_PER_PRODUCER = 20
 const TIMEOUT_MS = 1_000
-/** Less than the poll interval of an empty queue, so that polling cannot hide a lost wake-up. */
+/**
+ * The longest time without progress that the test allows. It is below the poll interval of an empty queue, so that
+ * polling cannot hide a lost wake-up.
+ */
 const STALL_MS_MAX = 45_000
-/** Detects busy loops. A scan and an emulated claim need a request for each priority. */
+/**
+ * An upper bound on store requests, to detect busy loops. It scales with the number of priorities, because scanning and
+ * claiming need one request for each priority on this store.
+ */
 const REQUESTS_PER_JOB_AND_PRIORITY_MAX = 150
 
 interface Data {
@@ -79,7 +85,8 @@ class Network {
     this.requests++
     if (isWrite) this.writes++
     if (mayBeLost && random.next() < (isWrite ? this.lossRate : this.lossRate / 20)) {
-      // Some lost requests are applied, even after their timeout. No caller is left to receive their error.
+      // Apply most of the timed-out requests anyway, some of them after the timeout. Their errors are dropped, because
+      // the caller gets the timeout instead.
       if (random.next() < 0.7)
         void sleep(random.next() * 2 * TIMEOUT_MS)
           .then(request)
@@ -92,7 +99,9 @@ class Network {
   }
 }
 
-/** Checks each attempt as it starts. An attempt counts for as long as its claim holds. */
+/**
+ * Checks the queue's guarantees whenever a job attempt starts. An attempt counts as running while its claim is valid.
+ */
 class Observer {
   readonly violations: string[] = []
   readonly done = new Set<number>()
@@ -160,7 +169,7 @@ async function runScenario(processes: Processes): Promise<void> {
       attempts: 1_000,
     }
     for (;;) {
-      // A lost response also fails `work`.
+      // Retry until the worker starts, because the simulated network can also make `work` itself fail.
       const worker = await dure
         .queue<Data>('jobs', { perKey })
         .work(handler, options)
@@ -224,7 +233,8 @@ async function runScenario(processes: Processes): Promise<void> {
   expect(observer.done.size).toBe(added)
   expect(network.requests / added / priorities.length).toBeLessThan(REQUESTS_PER_JOB_AND_PRIORITY_MAX)
 
-  // A lost response delays the start of jobs that were admitted in time.
+  // Check the rate limit only on a lossless network. A lost response delays jobs that the limiter has already admitted,
+  // so their starts can bunch up.
   const { perSecond } = perKey
   for (const starts of isLossless && perSecond !== undefined ? observer.startsByKey.values() : []) {
     const slackMs = network.skewMs + 2 * network.latencyMs + 101

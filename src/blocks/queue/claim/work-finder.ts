@@ -87,12 +87,12 @@ export class WorkFinder {
   #found: Found | undefined
   #isKnownEmpty = false
   /**
-   * The number of consecutive scans since the last claim that found no job. It starts at 1, because a new worker
-   * expects an empty queue.
+   * The number of consecutive empty scans since the last claim. It starts at 1, because a new worker expects an empty
+   * queue.
    */
   #emptyScans = 1
   #isWoken = false
-  /** How often this worker has woken up for jobs that other workers then claimed first, since it last got work. */
+  /** The number of wake-ups, since this worker last got work, after which other workers claimed the jobs first. */
   #emptyWakeUps = 0
   /** The time of the latest claim, wake-up or check of the whole queue. */
   #quietSinceMs = 0
@@ -187,8 +187,8 @@ export class WorkFinder {
         const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
         const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
         if (!isNamed) add(kind, head.subarray(rowKey(queue, kind).length), end)
-        // Add a single-row range for each scanned row that the range above does not cover. That includes a job without
-        // a delay whose timestamp is ahead of this process's clock, which is due nevertheless.
+        // Add a single-row range for each scanned row that the range above does not cover. For example, a job added
+        // without a delay is due even if clock skew puts its timestamp in the future.
         for (const row of found[kind]) {
           if (row.priority !== priority || !(isNamed || row.dueAt > nowMs)) continue
           const suffix = row.key.subarray(rowKey(queue, kind).length)

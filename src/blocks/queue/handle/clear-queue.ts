@@ -86,8 +86,8 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
 }
 
 /**
- * Returns as many of the first job cancellations as can share one commit. Two jobs of one debounce key cannot, because
- * the rows that each one deletes depend on whether the other still exists.
+ * Returns the longest prefix of these job cancellations that can share one commit. Two jobs with the same debounce key
+ * need separate commits, because the rows to delete for each depend on whether the other still exists.
  */
 function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
   const fitting = endings.slice(0, countThatFits(endings))
@@ -101,8 +101,8 @@ function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
 }
 
 /**
- * Deletes all rows of a queue that has no job left, including its dead letters, results and limits. Each commit checks
- * that there is still none, so that a job that is added meanwhile keeps the rows that it needs.
+ * Deletes all rows of an empty queue, including its dead letters, results and limits. Each commit checks that the queue
+ * still has no jobs, so that a job added meanwhile keeps the rows that it needs.
  */
 export async function removeQueue({ context, queue }: Target, options?: CallOptions): Promise<void> {
   const refuse = async (): Promise<never> => {
@@ -112,8 +112,9 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
       'stop its producers, call clear(), and wait for the running jobs',
     )
   }
-  // First delete the state rows that job keys may have left in the `group` range, because the later commits require
-  // that range to be empty. Any other row in it, including a concurrency slot, means that a job exists.
+  // The `group` range holds the jobs that have a key, and each key's scheduling state. Delete leftover state rows
+  // first, because the later commits require this range to be empty. Any other row in it, including a concurrency slot,
+  // means that a job exists.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
     if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))

@@ -20,7 +20,10 @@ export interface Ending {
   readonly operations: readonly Operation[]
   /** Whether the job ends as expired instead of cancelled, because it had already expired. */
   readonly isExpired: boolean
-  /** The session of the worker that runs the job, if any. A debounced job that is claimed only to be postponed has none. */
+  /**
+   * The session of the worker that is running the job, if any. Undefined for a debounced job that a worker has claimed
+   * only to postpone it.
+   */
   readonly runsIn: string | undefined
 }
 

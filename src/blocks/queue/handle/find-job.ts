@@ -72,8 +72,8 @@ export function decodeLocator({ value }: StoredRow): {
 }
 
 /**
- * Searches for a job by scanning the row keys of the queue, because older Dure versions do not record where a job is. A
- * scan that reaches `limit` without meeting any job of such a version concludes that the queue has none.
+ * Finds a job added by an older Dure version, which did not record job positions, by scanning the queue's row keys. If
+ * the first `limit` rows include no job from an older version, the queue is assumed to have no such jobs.
  */
 async function scanFor(
   { store }: BlockContext,

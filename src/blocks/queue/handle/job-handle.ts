@@ -90,8 +90,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
     const task = new BackgroundTask(context, { where: `queue ${queue}`, action: `watch job ${this.id}` })
     let previous: JobState<Data, Result> | undefined
     /**
-     * The job's last state after `tx.confirm` has completed it, while its handler has yet to return the result. It is
-     * used if the job's rows are then gone.
+     * The job's state as last seen between `tx.confirm` and the handler's return. It is the fallback if the job's rows
+     * are gone at the next read.
      */
     let confirmed: typeof previous
     for (;;) {

@@ -143,7 +143,7 @@ async function liveState<Data>(
     stored.debounce === undefined ? stored : (await readDebounced(context, queue, stored, options)).job
   const dueAt = Math.max(job.dueAt, job.debounce?.dueAt ?? 0)
   const nowMs = context.runtime.clock.wallMs()
-  // A worker also claims a debounced job just to postpone it, which is not an attempt.
+  // A worker may claim a debounced job only to postpone it. Such a claim does not count as an attempt.
   const isPostponed = session !== undefined && job.debounce?.isStarted === false
   const isRunning =
     session !== undefined && !isPostponed && (await context.store.get(utf8(session), options)).exists

@@ -79,7 +79,7 @@ export async function* listJobs<Data, Result>(
 }
 
 interface ScanOptions extends Omit<ListJobsOptions, 'state' | 'limit'> {
-  /** `dead` selects the failed jobs that are dead letters. */
+  /** The job state to filter by. The extra value `dead` selects only the failed jobs that are dead letters. */
   readonly state?: JobPhase | 'dead' | undefined
 }
 
@@ -114,7 +114,7 @@ export async function readJobPage(
   return { jobs, next: undefined }
 }
 
-/** The matching jobs among some rows of one kind. Every row up to `lastKey` has been examined. */
+/** One step of a job scan: the matching jobs from a run of rows. Every row up to `lastKey` has been examined. */
 interface ScanStep<Data, Result> {
   readonly jobs: readonly ListedJob<Data, Result>[]
   readonly lastKey: Uint8Array
@@ -230,7 +230,8 @@ async function readJobs<Data, Result>(
   )
   const jobs = keys.map(async (key, at): Promise<ListedJob<Data, Result>[]> => {
     const { value, version } = stored[at]!
-    // Skip a row that is gone, and the outcome row of a dead letter, which is already listed from its dead-letter row.
+    // Skip a row that has been deleted. Also skip the outcome row of a dead letter, because that job is listed from its
+    // dead-letter row.
     if (value === undefined || stored[2 * keys.length + at]?.exists) return []
     const row: StoredRow = { key, value, version }
     const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]

@@ -123,7 +123,10 @@ export function warnOfMissingKey<Data>(
   )
 }
 
-/** The stored limits. A commit that starts keyed jobs compares `row`, so that no worker applies outdated limits. */
+/**
+ * A queue's stored per-key limits. Commits that start keyed jobs are conditional on `row`, so that no worker applies
+ * outdated limits.
+ */
 export interface StoredLimits extends PerKey {
   readonly row: Comparison
 }

@@ -58,7 +58,10 @@ interface Unit {
 export class KeyScheduler {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies
-  /** The row keys of the turns and notices that this worker has claimed, by the hash of their job key. */
+  /**
+   * The scheduling rows (round-robin turns and new-job notices) that this worker has claimed. Maps the hash of each job
+   * key to their row keys.
+   */
   readonly #taken = new Map<string, Set<Uint8Array>>()
   #lease: Lease | undefined
   #frontier: PlanInput['frontier']
@@ -116,8 +119,9 @@ export class KeyScheduler {
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })
-    // This worker may have claimed several rows for one job key. The first is deleted in the commit that applies the
-    // key's plan. Until then it ensures that the key is not forgotten, so the others can be deleted in any commit.
+    // This worker may have claimed several scheduling rows for one job key. The first row is deleted in the same commit
+    // that applies the key's plan, so the key cannot be lost in a crash. The other rows are redundant, and can be
+    // deleted in any commit.
     const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
       [...this.#taken.get(hash)!].map((key, at) => {
         const { started, comparisons, operations } =
@@ -233,9 +237,9 @@ export class KeyScheduler {
 }
 
 /**
- * If a turn (the row that schedules a job key) for a delayed job was claimed before its due time, returns the operation
- * that writes it back. Such turns are the only ones with `order` 0. Planning cannot recreate them, because it reads
- * only the first jobs of the key.
+ * Returns the operation that puts back a delayed job's turn (the row that schedules its job key), if the turn was
+ * claimed before it was due. Only these turns have `order` 0. Planning cannot recreate them, because it reads only the
+ * first jobs of each key.
  */
 function restoreIfEarly(queue: string, taken: Uint8Array, nowMs: number): Operation[] {
   const turn = positionOf(taken)

@@ -15,8 +15,8 @@ import type { Group, GroupState } from './read-group.ts'
  */
 const HEAD_START_MS = 60_000
 /**
- * How often to recheck a job key whose next job waits for a concurrency slot and has a higher priority than its running
- * jobs. When those end, they reschedule the key at their own, lower priority, which would delay the next job.
+ * How often to recheck a job key whose high-priority job is waiting for a slot held by its lower-priority jobs. When
+ * those jobs end, they reschedule the key at their own priority, so without polling the waiting job would start late.
  */
 const PRIORITY_POLL_MS = 1_000
 const HELD_BACK_POLL_MS = { min: 1_000, max: 60_000 } as const
@@ -41,8 +41,8 @@ export interface PlanInput {
   /** How many jobs one job key starts in each round of the round-robin. */
   readonly batchSize: number
   /**
-   * The queue position up to which this worker has claimed, if more work is waiting behind it. A job key must not start
-   * more jobs ahead of that work.
+   * The last queue position that this worker has claimed, set only if more work is waiting after it. The claimed job
+   * keys must not start extra jobs that would overtake that work.
    */
   readonly frontier: Pick<Position, 'priority' | 'dueAt' | 'order'> | undefined
   readonly nextMoment: () => Moment

@@ -11,9 +11,8 @@ import { CONCURRENCY_MAX } from './key-limits.ts'
 const JOBS_MAX = 24
 const BYTES_MAX = 400_000
 /**
- * Maximum number of a job key's concurrency slot rows that the first read allows for; further slots are read by a
- * separate request. With a larger page, a key with few occupied slots would return many job rows instead, and those may
- * be large.
+ * The number of concurrency slot rows that the first read of a job key has room for. Further slots need another
+ * request. The number is small because job rows, which may be large, fill any unused room in the page.
  */
 const SLOTS_PER_PAGE = 16
 

@@ -60,9 +60,9 @@ export async function readHeld(
 }
 
 /**
- * Reads the row of the running job for each ticket. Most job ids contain the queue position that is part of that row's
- * key. For the others, a locator row holds the position; it is written at the latest when the job is handed to the
- * remote worker.
+ * Reads the row of the running job for each ticket (a job id and fencing token). The row's key includes the job's queue
+ * position, which most job ids contain. For other ids the position is read from a locator row, which always exists by
+ * the time a remote worker gets the job.
  */
 async function readRunRows(
   { context, queue }: QueueRef,

@@ -24,8 +24,8 @@ import type { RemoteJob } from './remote-types.ts'
  */
 export const LINGER_MS = 60_000
 /**
- * The default timeout for the final scan of the queue, which a remote worker's poll makes after its `waitMs` before it
- * returns no jobs.
+ * The default timeout of a poll's final scan. When a remote worker's `waitMs` has passed, the queue is scanned once
+ * more before the poll returns empty.
  */
 const CHECK_TIMEOUT_MS = 10_000
 /**
@@ -184,8 +184,8 @@ class JobDispatcher {
   }
 
   /**
-   * Runs the loops that claim jobs and fire schedules, and closes the dispatcher when either ends. Unless it was
-   * stopped, that happens only if the store was closed. Never rejects.
+   * Runs two loops, one claiming jobs and one firing schedules, and closes the dispatcher when either ends. A loop ends
+   * only when the dispatcher is stopped or the store is closed. Never rejects.
    */
   async #run(parent: BackgroundTask): Promise<void> {
     const { queue } = this.#options

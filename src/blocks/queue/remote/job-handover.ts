@@ -97,7 +97,7 @@ export class JobHandover {
     return (await Promise.all(commits)).flat()
   }
 
-  /** Requeues a job that no worker has received, at its position and without using an attempt. */
+  /** Requeues a job that no remote worker has received. It keeps its queue position and its attempt count. */
   async giveBack(claimed: ClaimedJob): Promise<void> {
     const requeued = enqueue(this.#dependencies.queue, { ...claimed, begun: claimed.begun - 1 })
     await this.#store(claimed, { operations: [{ kind: 'delete', key: claimed.key }, ...requeued] })

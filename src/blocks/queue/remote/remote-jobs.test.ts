@@ -7,12 +7,12 @@ import { sessionKey } from '../../core/claim/session-rows.ts'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 import { LINGER_MS } from './job-dispatcher.ts'
 
-// `test/blocks/remote-worker-suite.ts` runs the main paths on every engine.
+// The main scenarios are in `test/blocks/remote-worker-suite.ts`, which runs on every engine.
 
 const LOST = { ok: false, code: 'lease-lost' }
 const error = new Error('no such box')
 
-/** Replaces the next commit that hands jobs over. */
+/** Intercepts the next commit that hands jobs to a remote worker, and runs it through `around`. */
 function onHandover(
   store: KeyValueStore,
   around: <Result>(commit: () => Promise<Result>) => Promise<Result>,

@@ -59,7 +59,10 @@ export class RemoteJobs<Data, Result> {
     this.#perKey = perKey
   }
 
-  /** Claims up to `max` jobs. Returns none if no job is due within `waitMs`. An aborted call uses no attempt of any job. */
+  /**
+   * Claims up to `max` jobs. Returns none if no job is due within `waitMs`. If the call is aborted, no job is charged
+   * an attempt.
+   */
   async claim(options: RemoteClaimOptions = {}): Promise<readonly RemoteJob<Data>[]> {
     const reader = this.#reader
     const { context, queue } = reader

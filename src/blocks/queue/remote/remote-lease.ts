@@ -16,7 +16,7 @@ export interface StoredLease extends RemoteLease {
   readonly claimedAt: number
 }
 
-/** The worker name in the label of a claimed job's row if a remote worker holds the job. */
+/** The worker name that is stored with a claimed job when its holder is a remote worker. */
 export const REMOTE_WORKER = 'remote'
 
 /**

@@ -28,8 +28,8 @@ interface Planned extends Update {
 }
 
 /**
- * Applies an update to each job that the remote worker still holds. The result has a refusal at the index of each other
- * job. After an error, some of the updates may have been applied.
+ * Applies an update to each job that the remote worker still holds. Returns one element per ticket: undefined if the
+ * job was updated, or else the reason for refusing. After an error, some of the updates may have been applied.
  */
 export async function updateHeld(
   source: Pick<QueueReader<unknown>, 'context' | 'queue'>,

@@ -6,8 +6,8 @@ import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './c
  */
 const ACTIVE_MS_MAX = 5_000
 /**
- * How long `steps.race` waits for a branch that runs code other than steps before any of its steps has ended. It is
- * shorter than `ACTIVE_MS_MAX` because the branch may await a promise that another branch resolves.
+ * How long `steps.race` waits for a branch that is busy with non-step code and has not completed any step yet. It is
+ * shorter than `ACTIVE_MS_MAX` because the branch may be awaiting a promise that another branch resolves.
  */
 const FIRST_MS_MAX = 1_000
 /**
@@ -23,9 +23,9 @@ interface Activity {
 }
 
 /**
- * Tracks the branches of an undecided `steps.race` that await something other than a step: a schema, a lock, or any
- * promise. Such a branch may be about to win. So no step of its rivals returns, and the saga is not suspended, until it
- * finishes, waits for a step, or runs out of time.
+ * Tracks the branches of an undecided `steps.race` that await something other than a step, such as a schema or a lock.
+ * Such a branch may be about to win. Until it finishes, waits for a step or times out, the other branches get no step
+ * results and the saga is not suspended.
  */
 export class BranchActivity {
   readonly #calls: ReadonlySet<PendingCall>
@@ -85,7 +85,7 @@ export class BranchActivity {
     let waiting: ReadonlySet<unknown> | undefined
     for (const [branch, { sinceMs, hasEvent }] of this.#branches) {
       if (!isRacing(branch)) this.#branches.delete(branch)
-      // A branch in which no step has ended yet does not delay the steps of other branches that ended after it began.
+      // A branch that has completed no step yet delays only the steps that had already ended when the branch began.
       else if ((hasEvent || eventMs <= sinceMs) && !(waiting ??= this.#waiting()).has(branch)) {
         const firstMs = this.#hasCallOutside(branch) ? AMBIGUOUS_MS_MAX : FIRST_MS_MAX
         untilMs = Math.max(untilMs, sinceMs + (hasEvent ? ACTIVE_MS_MAX : firstMs))

@@ -38,7 +38,7 @@ export class CompletionOrder {
   readonly #onEmpty: () => void
   readonly #isCalled: (name: string) => boolean
   readonly #completions = new Map<PendingCall, Completion>()
-  /** The steps recorded by earlier runs of the saga, the last to complete first. */
+  /** The steps recorded by earlier runs of the saga, in reverse order of completion. */
   readonly #earlier: { readonly name: string; readonly rank: number }[] = []
   #lastRank = 0
   #isScheduled = false
@@ -109,8 +109,8 @@ export class CompletionOrder {
   #add(call: PendingCall, completion: Completion): void {
     this.#lastRank = Math.max(this.#lastRank, completion.rank)
     const { branch, handler } = call.frame
-    // Three kinds of steps are left out of the completion order. Those in an undecided `steps.race` are ordered by
-    // `RaceTimeline`. Those in a losing race branch or inside another step's handler may not be called again on replay.
+    // Do not add a step that is in an undecided `steps.race`, because `RaceTimeline` orders those. Also skip a step in
+    // a losing race branch or inside another step's handler, because a replay might never call it.
     if (handler === undefined && !isRacing(branch) && !hasLost(branch))
       this.#completions.set(call, completion)
   }

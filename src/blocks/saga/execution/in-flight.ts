@@ -46,8 +46,8 @@ interface Dependencies {
   /** Returns the steps that are waiting inside a `steps.race` that has no winner yet. */
   readonly raceWaits: () => readonly Waiting[]
   /**
-   * Whether the saga function is about to continue although no step is running, so that the run must stay open.
-   * `settleIfHeld` is called when that is no longer so.
+   * Returns true if the saga function is about to continue although no step is running. The run then stays open, and
+   * `settleIfHeld` must be called once this becomes false.
    */
   readonly isActive: () => boolean
   /**
@@ -113,8 +113,8 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // If nothing is pending, end the run without waiting for the timer that `settle` has just set, which costs a
-    // millisecond. That timer is needed only if steps are waiting, because those that are due must end first.
+    // Fast path: if nothing is pending, end the run now instead of waiting a millisecond for the timer that `settle`
+    // has just set. That timer only serves to let waiting steps that are already due end first.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
       if (

@@ -66,8 +66,9 @@ export class RaceTimeline {
   readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
   /**
-   * The step handlers that are running, each with how late it began (`lagMs`). A handler's end will count as having
-   * happened `lagMs` earlier, so other events are held back for that long, in case that end sorts before them.
+   * The running step handlers, each with the time by which worker downtime delayed its start (`lagMs`). A handler's end
+   * is backdated by `lagMs`, so it may sort before events that have already happened. Those events are therefore held
+   * back for `lagMs`.
    */
   readonly #running = new Set<{ readonly lagMs: number }>()
   #writes = 0
@@ -86,7 +87,7 @@ export class RaceTimeline {
     this.#dependencies = dependencies
   }
 
-  /** How late a step in a race branch is if it begins now, compared with a saga whose worker never stopped. */
+  /** The delay that worker downtime has caused for a race step that begins now. */
   get lagMs(): number {
     return this.#lag === 'catching-up' ? Math.max(0, Math.floor(this.#nowMs() - this.#clockMs)) : this.#lag
   }
@@ -178,8 +179,8 @@ export class RaceTimeline {
     )
     if (next === undefined) return
     const nowMs = this.#nowMs()
-    // An event with an unknown time is the end of a child saga that is still running. Like a running handler, it may be
-    // backdated by its `lagMs`, so the next event is held back for that long.
+    // Running handlers and running child sagas (whose `realMs` is `NEVER`) will have their ends backdated by their
+    // `lagMs`. Hold the next event back for that long, in case one of those ends sorts before it.
     const unfinished = [...this.#running, ...others.filter(({ realMs }) => realMs === NEVER)]
     const lagMs = Math.max(0, ...unfinished.map((each) => each.lagMs ?? 0))
     this.#wakeAtMs = next.realMs === NEVER ? NEVER : Math.max(next.realMs, next.atMs + lagMs)

@@ -140,9 +140,9 @@ export class StepScheduler {
   }
 
   /**
-   * Stops this run, so that the saga is retried later, if `error` is retryable and was thrown before the replay reached
-   * a step that an earlier run recorded. With `lock`, that step must have begun inside that lock. Returns whether the
-   * run was stopped.
+   * Handles an error thrown during a replay. If the error is retryable and the replay has not yet reached all recorded
+   * steps, it stops this run so that the saga is retried later, and returns true. With `lock`, only steps recorded
+   * inside that lock count.
    */
   retriesAfter(error: unknown, lock?: string): boolean {
     const step = unreachedStep(this.journal, this.compensations, lock)

@@ -17,7 +17,7 @@ const WAIT_MS = 500
 export class ChildNotCompensated extends Error {
   readonly #brand = true
 
-  /** Unlike `instanceof`, this does not throw for a revoked proxy. */
+  /** Tests whether a thrown value is this error. Unlike `instanceof`, it does not throw for a revoked proxy. */
   static is(thrown: unknown): boolean {
     return typeof thrown === 'object' && thrown !== null && #brand in thrown
   }

@@ -41,8 +41,8 @@ import { runStep } from './run-step.ts'
 const JOBS_MAX = 100_000
 const CANCELLATIONS_AT_ONCE = 32
 /**
- * The number of operations that a commit which adds jobs needs besides the jobs: the step's record, the progress row of
- * the fan-out, and the row that tells the saga's workers which queue to collect results from.
+ * The number of bookkeeping writes in each commit that adds jobs: the step's record, the fan-out's progress row, and
+ * the row that tells the saga's workers which queue to collect results from.
  */
 const OWN_OPERATIONS = 3
 

@@ -24,8 +24,9 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (winner === undefined) await decide(scheduler, call, race, values)
     const value = values.get(race.winner!)
     await Promise.allSettled([value])
-    // Parallel steps resolve in their recorded order. On replay, the race joins that order only after its winning
-    // branch has finished; otherwise the steps of that branch could wait for the race that is waiting for them.
+    // Parallel steps resolve in their recorded order. On replay, add the race to that order only now that its winning
+    // branch has finished. Doing so earlier could deadlock, with the branch's steps queued behind the race that awaits
+    // them.
     if (winner !== undefined) scheduler.completions.expect(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
   })

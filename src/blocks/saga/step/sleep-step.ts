@@ -25,8 +25,8 @@ export async function sleepStep(
     end: {},
     endedAt: record.untilMs!,
   })
-  // The end of a sleep is stored only if a replay cannot infer it: when the sleep ended out of order with parallel
-  // steps (`rank`), or when it is in a race branch, which may have got past the sleep before it lost.
+  // Store the end of a sleep only if a replay cannot infer it from the time. That is so if it ended out of order with
+  // parallel steps (`rank` is set), or if it is in a race branch, which may lose either before or after the sleep ends.
   if (frame.branch !== undefined || ended.rank !== undefined)
     await scheduler.write(() => scheduler.journal.write(name, ended))
 }
@@ -38,8 +38,9 @@ function hasSlept(
   branch: Branch | undefined,
 ): boolean {
   const lost = lostBranch(branch)
-  // In a branch that lost its race, the sleep did not end, or its end would be stored. The exception is a record
-  // without `kind`: it is from an earlier Dure version that never stored the ends of sleeps, so times are compared.
+  // Race branches store the ends of their sleeps, so in a losing branch an unrecorded sleep never ended. Older Dure
+  // versions, whose records have no `kind`, did not store them. For those, check whether the sleep was due when the
+  // race was decided.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
   // A replay that only registers compensations is looking for a later step that has already begun, so this sleep must
   // have ended.

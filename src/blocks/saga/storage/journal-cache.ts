@@ -24,12 +24,12 @@ export interface JournalSnapshot {
 }
 
 /**
- * The journals of the sagas that a worker has suspended most recently, so that a saga that loops does not read its
- * whole history on each wake.
+ * Caches the journals of the sagas that this worker suspended most recently, so that a looping saga does not reread its
+ * whole history each time it resumes.
  *
- * A snapshot is current if two conditions hold. The saga's state row (run row) still has `runVersion`: an operator's
- * change rewrites that row, and so does every release by a worker. And the claim is the first since that release: a
- * worker that lost its claim may have written steps without writing the run row.
+ * A cached journal is valid under two conditions. First, the saga's state row must still have `runVersion`; operators'
+ * changes and workers' releases both rewrite that row. Second, no other worker may have claimed the saga in between,
+ * because a worker that lost its claim may have written steps without touching the state row.
  */
 export class JournalCache {
   /** The cached journals, in insertion order. */

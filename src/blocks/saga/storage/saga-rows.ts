@@ -57,7 +57,10 @@ export interface RunRecord {
   readonly endedAt?: number
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
-  /** When replays began to fail before the end of the journal, and how many have failed. */
+  /**
+   * Set while replays keep throwing before they reach all recorded steps: the time of the first failure, and the number
+   * of failures.
+   */
   readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
@@ -107,8 +110,8 @@ export interface StepRecord {
   /** The locks that the saga function held when it called this step. A replay must acquire them to reach the step. */
   readonly locks?: readonly string[]
   /**
-   * For a step that waits for a message: when the message was sent, or the deadline passed. `endedAt` is when a worker
-   * noticed.
+   * For a step that waits for a message: the time at which the message was sent or the deadline passed. In contrast,
+   * `endedAt` is the time at which a worker processed that event.
    */
   readonly occurredAt?: number | undefined
   /** For a step in a branch of `steps.race`: how late the step began because no worker was running. */
@@ -120,7 +123,10 @@ export interface StepRecord {
   readonly received?:
     | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
     | undefined
-  /** The steps in losing branches of `steps.race` that had received a message which this step then consumed. */
+  /**
+   * If this step consumed a message that a losing branch of `steps.race` had received first: the names of the steps
+   * that had received it.
+   */
   readonly takenFrom?: readonly string[]
   readonly jobs?: JobsRecord
 }

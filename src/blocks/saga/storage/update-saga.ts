@@ -26,13 +26,13 @@ const ATTEMPTS_MAX = 100
 interface Snapshot {
   readonly run: RunRecord
   readonly inbox: Inbox
-  /** Whether a worker, which may have died since, has claimed the saga. Then only its inbox may be changed. */
+  /** Whether the saga is claimed by a worker, alive or not. If so, only the saga's inbox may be changed. */
   readonly isClaimed: boolean
 }
 
 interface Update {
   readonly inbox?: Inbox
-  /** The new state of a saga that is not claimed. It becomes due immediately. */
+  /** The saga's new state, allowed only while no worker has claimed it. Setting it makes the saga due immediately. */
   readonly run?: RunRecord
   readonly more?: readonly Operation[]
 }
@@ -105,8 +105,9 @@ async function updateSaga<Value>(
 }
 
 /**
- * Sends a message. Returns false if the saga does not exist or has ended. `hasTimestamp` stores the time of sending
- * with it. With `generation`, the message is dropped if the saga has continued as new since.
+ * Sends a message to a saga. Returns false if the saga does not exist or has ended. With `hasTimestamp`, the send time
+ * is stored with the message. With `generation`, the message is dropped if `continueAsNew` has restarted the saga since
+ * that generation.
  */
 export async function sendMessage(
   context: BlockContext,

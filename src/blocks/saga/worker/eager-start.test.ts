@@ -11,7 +11,10 @@ const tripOf = (dure: Dure, calls: string[] = []) =>
     return guest
   })
 
-/** Runs `then` between the next commit that writes such a key and its response. */
+/**
+ * Intercepts the next commit that writes a key containing `part`. `then` runs after the commit is applied and before
+ * its caller gets the response.
+ */
 function afterCommit({ store }: Dure, part: string, then: () => Promise<unknown>): void {
   const commit = store.commit.bind(store)
   store.commit = async (transaction, options) => {

@@ -60,8 +60,8 @@ export class SagaClaim implements ClaimedSaga {
   }
 
   /**
-   * Called when the worker has stopped running the saga. It does nothing while `release` is in flight, which ends the
-   * claim itself.
+   * Ends the claim once the worker has stopped running the saga. It does nothing if `release` is in flight, because
+   * `release` ends the claim when it finishes.
    */
   end(): void {
     if (this.#isReleasing) return

@@ -58,8 +58,9 @@ export class BufferedResponse {
       headersSent: { configurable: true, get: () => this.#head !== undefined },
       writableEnded: { configurable: true, get: () => this.#hasEnded },
     })
-    // If the caller disconnects before the handler has begun to respond, the handler can still produce a full response,
-    // which the retry needs. If it has begun, it may stop early, and a truncated body must not be replayed.
+    // If the caller disconnects after the handler has begun to respond, do not store the response, because the handler
+    // may stop early and leave it truncated. After an earlier disconnect the handler can still produce a full response,
+    // which is stored for the retry.
     response.once('close', () => {
       if (this.#head !== undefined) this.#giveUp(unreplayableBecause.interrupted)
     })

@@ -19,7 +19,10 @@ import { currentCall } from '../call-context.ts'
 const DAY_MS = 24 * 60 * 60_000
 const KEY = utf8('+request\0\0order-1')
 const BODY = '{ "n": 1 }'
-/** The rows that commit df238f8 stores for `POST /pay` with `BODY`, when `callerOf` returns "alice". */
+/**
+ * The rows that an older Dure version (commit df238f8) stores for `POST /pay` with `BODY`, when `callerOf` returns
+ * "alice".
+ */
 const ROWS: Readonly<Record<string, string>> = {
   hono: '{"print":"POST /pay 10 141rg5l","caller":"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90","id":"eocc7v99io","by":"+session\\u00006hq4zwax5m","status":200,"headers":[["content-type","text/plain;charset=UTF-8"]]}\nold charge',
   express:

@@ -58,7 +58,8 @@ const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 /**
  * The longest idempotency key that is passed to the handler unchanged. A longer one is replaced by its hash, so that
- * the handler can use it as the idempotency key of Dure operations. The next limit does the same for row keys.
+ * the handler can use it as the idempotency key of Dure operations. `ROW_KEY_LENGTH_MAX` is the equivalent limit for
+ * row keys.
  */
 const HANDLER_KEY_LENGTH_MAX = 128
 const ROW_KEY_LENGTH_MAX = 255

@@ -33,7 +33,7 @@ function setUp() {
   return { dure, runs, handler, warnings: () => warn.mock.calls.map(([{ event }]) => event) }
 }
 
-/** Each function mounts one instance of the middleware per element of `mounts`. */
+/** Builds a test app for each web framework, with the `idempotent` middleware mounted once per element of `mounts`. */
 const frameworks: Readonly<
   Record<string, (dure: Dure, mounts: readonly Options[], handler: Handler) => Promise<RequestListener>>
 > = {
@@ -144,7 +144,7 @@ describe.each(['/route', '/scope'])('Fastify authenticates in a preHandler of th
       return undefined
     }
     const app = fastify()
-    // Without `await`, the first route is declared before the plugin loads.
+    // Deliberately not awaited, so that the first route is declared before the plugin loads.
     void app.register(plugin)
     app.post('/route', { preHandler: authenticate }, handler)
     void app.register(async (scope) => void scope.addHook('preHandler', authenticate).post('/scope', handler))

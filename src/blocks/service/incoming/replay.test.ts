@@ -40,7 +40,10 @@ afterAll(async () => {
   rmSync(uploads, { recursive: true })
 })
 
-/** Set by the test of a caller that disconnects: the handler waits for it. */
+/**
+ * A hook that is awaited before the route handler runs. The disconnect test uses it to delay the handler until the
+ * connection has closed.
+ */
 let beforeHandler: ((closed: Promise<unknown>) => Promise<unknown>) | undefined
 let runs = 0
 const handlers: Readonly<Record<string, Handlers>> = {
@@ -131,7 +134,7 @@ async function fastifyApp(framework: typeof fastify, compression: Compression): 
   if (compression === 'before') await app.register(extra!('@fastify/compress'))
   await app.register(forFastify(dure, { bodyBytesMax: 1 << 20 }))
   if (compression === 'after') await app.register(extra!('@fastify/compress'))
-  // A hook that must not be applied twice to a replay.
+  // This hook wraps the payload, so that the test notices if a replayed response passes through it a second time.
   app.addHook('onSend', async (request, _, payload) =>
     request.url.endsWith('/string') ? `<${payload}>` : payload,
   )
@@ -178,7 +181,7 @@ const applications = (['none', 'before', 'after'] as const).flatMap((compression
   ]
 })
 
-/** These depend on how a response is transmitted. */
+/** The headers that are ignored when responses are compared, because they depend on how a response is transmitted. */
 const VARYING = /^(date|content-length|transfer-encoding|content-encoding|vary|idempotency-replayed)$/
 
 async function seen(response: Response) {
@@ -232,8 +235,8 @@ describe.each(applications)('%s (%s), compression: %s', (name, framework, compre
     expect([runs, replay.headers.get('idempotency-replayed')]).toEqual([1, 'true'])
   })
 
-  // Compressed, the large responses are small enough to store. When a stream fails, @fastify/compress sends an
-  // undecodable error response, with or without a key.
+  // Cases to skip when compression is on. The huge responses then become small enough to store. And when a stream
+  // fails, @fastify/compress sends an undecodable error response, even without an idempotency key.
   const skipped = framework === 'fastify' ? /^huge|^failing-stream/ : /^huge/
   const refused = kinds(unreplayable).filter((kind) => compression === 'none' || !skipped.test(kind))
   test.each(refused)('refuses the retry of a response that it cannot replay: %s', async (kind) => {

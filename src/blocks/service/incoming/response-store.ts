@@ -66,7 +66,7 @@ export interface KeyClaim {
   readonly key: Uint8Array
   readonly version: Version
   readonly header: RowHeader
-  /** If this claim took the key over from a crashed process, that process's claim. */
+  /** The previous claim, if this one took the idempotency key over from a crashed process. */
   readonly replaced?: RowHeader | undefined
 }
 
@@ -107,8 +107,8 @@ interface RowHeader {
   /** The `name` option of the middleware that wrote the row, if it had one. */
   readonly name?: string | undefined
   /**
-   * The key of a row that exists as long as the session of the process handling the request is alive (its fencing row).
-   * If that row is gone, the process counts as crashed.
+   * The key of the session row of the process that handles the request. If that row is gone, the process counts as
+   * crashed.
    */
   readonly by: string
   /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
