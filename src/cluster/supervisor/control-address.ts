@@ -22,7 +22,10 @@ export function chooseControlAddress(
   return Buffer.byteLength(inside) <= SOCKET_PATH_BYTES_MAX ? inside : join(tmpdir(), `${name}.sock`)
 }
 
-/** Records the address for the CLI, because the temporary directory may differ between terminals. */
+/**
+ * Writes the control socket's address to a file for the CLI. The CLI cannot derive the address, because the socket may
+ * be in the temporary directory, which can differ between terminals.
+ */
 export function recordControlAddress(directory: string, address: string): void {
   writeFileSync(join(directory, RECORD), `${address}\n`)
 }

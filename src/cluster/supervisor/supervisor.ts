@@ -24,8 +24,8 @@ export type SupervisorEvent =
 /** How long a node may take to transfer leadership and close its files. */
 const STOP_TIMEOUT_MS = 10_000
 /**
- * How long a restarted node must stay up for the restart to count as successful. A node that lacks disk space fails
- * only when its peers send the entries that it missed.
+ * How long a restarted node must stay up for the restart to count as successful. Some failures are delayed: a node with
+ * a full disk starts normally, and fails only when its peers send the entries that it missed.
  */
 const STAY_MS = 500
 

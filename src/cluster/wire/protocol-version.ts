@@ -9,7 +9,7 @@
  * | 4 | appends: values under the next numbers of a sequence; multi-key snapshot reads; reverse range reads |
  * | 5 | leaderless keyspaces: requests between their replicas, and reads at the level of the keyspace |
  * | 6 | keyspaces that are split over partitions: several groups, which a map in the system group names |
- * | 7 | keyspaces with a primary of their own |
+ * | 7 | primary-replica keyspaces |
  * | 8 | reads and writes in a session, causal reads, per-call quorum sizes, contexts of siblings; gossip; keyspaces split by a directory |
  * | 9 | forwarded requests name their user; leases in partitions, snapshot scans across partitions, coalesced heartbeats for quiescent partitions |
  * | 10 | claims; range requests that truncate values or need no further page |

@@ -38,7 +38,10 @@ export async function changeData(
   return 'it is no longer a dead letter'
 }
 
-/** A write through one chosen node has a shorter timeout, because that node may be in a minority. */
+/**
+ * The timeout of a write sent to one chosen node. It is short, because that node may be cut off from the majority and
+ * unable to commit.
+ */
 const ONE_NODE_TIMEOUT_MS = 2_000
 
 async function put(

@@ -132,7 +132,7 @@ export class ClusterObserver {
       after = update.round
       const askedAtMs = this.#polledAtMs
       yield update
-      // A timer may fire a little early.
+      // Wait for the next polling round in a loop, because a timer may fire a little early.
       while (askedAtMs === this.#polledAtMs && this.#pauseMs() > 0)
         await delay(Math.ceil(this.#pauseMs()), undefined, { ref: false })
     }
@@ -155,7 +155,7 @@ export class ClusterObserver {
     return performance.now() - this.#polledAtMs < UNWATCHED_MS
   }
 
-  /** A list of one kind, such as locks or queues, from the last time that a leader read it before `atMs`. */
+  /** Returns the latest list of one kind, such as locks or queues, that a leader recorded before `atMs`. */
   async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
     const readAtMs = ({ lists }: Memory): number => lists.readAtMs(atMs) ?? 0
@@ -251,16 +251,17 @@ export class ClusterObserver {
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (response !== undefined) learn(memory, response, round)
-    // Forget the closed stream, so that it is reopened. The exception is a responding node that has refused to stream.
-    // A node that was down is tried again, because it may come back with a newer version that supports streaming.
+    // Forget the closed stream so that it is reopened, unless the node is responding and has refused to stream. A
+    // refusal is forgotten when the node goes down, because it may come back with a newer version that supports
+    // streaming.
     if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
     // Fall back on what other members report about the node, unless its request stalled. A paused node keeps its
     // connections open, so their reports about it are misleading.
     const byOthers = read === 'stalled' ? undefined : node.heard
-    // Without a timeline from the node, use the other members' report if it did not respond, or its plain status if it
-    // runs an older version that has no timeline.
+    // Choose a fallback if the node sent no timeline. If the node did not respond, use what other members report about
+    // it. If it runs an older version without timelines, use its plain status.
     const heard =
       response === undefined ? byOthers : response.timeline === undefined ? response.status : undefined
     if (heard !== undefined) hear(memory, heard, round)
@@ -280,8 +281,8 @@ export class ClusterObserver {
   }
 
   /**
-   * When a node went silent. The last poll may be hours old, so this also uses the time at which the local node lost
-   * its connection.
+   * Estimates when a node stopped responding. The last poll may be hours old, so this also considers when the local
+   * node lost its connection to that node.
    */
   #silentSinceMs(node: number, { answeredAtMs, lives }: Memory): number | undefined {
     const own = this.#options.nodes().find(({ self }) => self !== undefined)
@@ -303,7 +304,7 @@ export class ClusterObserver {
       const atMs = nowMs()
       // Nodes of older versions do not include their status in the timeline response, so request it separately.
       const status = timeline?.status ?? (await this.#get<NodeStatus>(node, '/status'))
-      // A loopback address reaches a different node on each machine, so check the id.
+      // Check that the expected node responded, because a loopback address reaches a different node on each machine.
       if (status?.node_id !== node.node) return undefined
       const isOurs = [timeline?.states, timeline?.seconds, timeline?.blocks].every(Array.isArray)
       return { status, timeline: isOurs ? timeline : undefined, atMs }

@@ -19,7 +19,7 @@ import { consoleRoute } from './console-route.ts'
 import type { OperationGuard } from './operation-guard.ts'
 
 export interface DataRoutesOptions {
-  /** Called for each request, so that the caller can connect on first use. Always resolves to the same client. */
+  /** Returns the Dure client, always the same one. It is called for each request, so it can connect on first use. */
   readonly dure: () => Promise<Dure>
   readonly capabilities: () => Capabilities
   readonly guard: OperationGuard
@@ -107,7 +107,7 @@ function storeRoutes({ store }: Dure): Hono<NodeEnv> {
   })
 }
 
-/** The node's document, reduced to the routes that are served here. */
+/** Returns the OpenAPI document of a Dure node, reduced to the routes that are served here. */
 function servedDocument(): Document {
   const whole = openApiDocument(DURE_VERSION)
   const served = [

@@ -13,7 +13,7 @@ export interface KeyPlacement {
     /** Whether the node is a replica of the key. Other nodes hold it only until they have handed it off. */
     readonly keeps: boolean
     readonly state: 'value' | 'deleted' | 'none' | 'away'
-    /** 0 if the node does not have the key. */
+    /** The version of the key on this node; 0 if the node does not have the key. */
     readonly version: number
   }[]
 }
@@ -26,14 +26,14 @@ export interface Partitions {
     readonly nodes: readonly number[]
     readonly movesTo?: readonly number[]
     readonly splitsInto?: readonly number[]
-    /** The reason for its current or last move. */
+    /** The reason for the partition's current or most recent move. */
     readonly reason?: string
-    /** Absent if its leader did not respond. */
+    /** The partition's size; absent if its leader did not respond. */
     readonly size?: { readonly keys: number }
   }[]
 }
 
-/** The placement of a primary-backup keyspace. */
+/** The placement of a primary-replica keyspace. */
 export interface PrimaryReplicas {
   readonly copies: readonly { readonly node: number; readonly state: string; readonly behind: number }[]
 }

@@ -119,8 +119,9 @@ export async function startDashboard(
     c.header('cache-control', 'no-store')
     await next()
   })
-  // Connect early: loading the client and connecting takes about 300 ms, as long as the browser needs before it
-  // requests data. If it fails, that request connects again and reports the error.
+  // Start connecting to the store as soon as the page is served. Loading the client and connecting takes about 300 ms,
+  // which overlaps with the browser loading the page. If connecting fails, the first data request tries again and
+  // reports the error.
   application.get('/', (c, next) => {
     c.env.outgoing.once('finish', () => void dure().catch(() => undefined))
     return next()
@@ -172,7 +173,8 @@ export async function startDashboard(
       clearInterval(rounds)
       stopping.abort(new DureError('closed', 'the dashboard is stopping', { retryable: true }))
       const closed = new Promise((resolve) => server.close(resolve))
-      // Long polls get a moment to respond, and to return the jobs that they have claimed.
+      // Before closing the connections, give pending long polls a moment to respond with any jobs that they have
+      // claimed.
       await Promise.race([closed, delay(CLOSE_GRACE_MS, undefined, { ref: false })])
       server.closeAllConnections()
       // Ignore a failure to connect here. It was already reported to the request that triggered the connection.

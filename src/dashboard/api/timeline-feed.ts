@@ -6,9 +6,9 @@ import { EventSplitter } from '../ui/view/event-splitter.ts'
 
 export interface FeedResponse {
   readonly status: NodeStatus
-  /** Undefined for nodes of older versions. */
+  /** The node's timeline; undefined if the node runs an older version that has none. */
   readonly timeline: TimelineJson | undefined
-  /** When it arrived, by our clock. */
+  /** When the response arrived, by this process's clock. */
   readonly atMs: number
 }
 

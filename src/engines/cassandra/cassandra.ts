@@ -5,14 +5,16 @@ import { type CassandraOptions, settingsOf } from './options.ts'
 import { type Driver, Session } from './session.ts'
 
 /**
- * An engine for a Cassandra cluster. It supports keyspaces and no other blocks. This function does not connect.
+ * An engine for a Cassandra cluster. It supports keyspaces, but no other building blocks such as queues.
+ * This function does not connect.
  *
  * ```ts
  * import { cassandra } from 'dure/engines/cassandra'
  * await using dure = await open({ engine: cassandra({ endpoints: ['127.0.0.1:9042'] }) })
  * ```
  *
- * Guarantee: each key is linearizable, and `ifVersion` works. With `write` or `read` the last write wins, and comparisons are unsupported.
+ * Guarantee: each key is linearizable, and `ifVersion` works. If the `write` or `read` option is set, the last write
+ * wins instead, and version comparisons are unsupported.
  *
  * Errors: `invalid` for invalid options; on opening, `unsupported` without the package `cassandra-driver`.
  */

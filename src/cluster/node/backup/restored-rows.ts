@@ -31,8 +31,8 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   changeStart: false,
   // Member records are dropped, because the new cluster has members of its own.
   member: false,
-  // The protocol version is kept. Without it, split, leaderless and primary keyspaces would appear empty until all
-  // nodes have reported their version.
+  // The protocol version is kept. Without it, split, leaderless and primary-replica keyspaces would appear empty until
+  // all nodes have reported their version.
   protocol: true,
   refusal: true,
   refusalExpiry: true,
@@ -67,8 +67,9 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
     .map((row) => (isMap(row.key) ? withNewPlacement(row, nodes) : row))
 
 /**
- * Whether a row is the one with which the backup paused cross-partition commits, or its entry in the expiry index. A
- * backup with partitions contains both, and they would block commits in the new cluster.
+ * Whether `key` belongs to the marker row that pauses cross-partition commits during a backup, or to that marker's
+ * entry in the expiry index. A backup with partitions contains both rows, and restoring them would block commits in the
+ * new cluster.
  */
 const isPause = (key: Uint8Array): boolean =>
   (key[0] === space.user && isPauseKey(key.subarray(1))) ||

@@ -34,8 +34,8 @@ export const RESTORED_INDEX_GAP = 1_000_000_000
 export type RestoredPositions = ReadonlyMap<GroupId, TablePosition>
 
 /**
- * The positions of one node's groups: the system group, its partitions, its primary keyspaces, and its table of quorum
- * replicas.
+ * The positions of one node's groups: the system group, its partitions, its primary-replica keyspaces, and its table of
+ * quorum replicas.
  */
 export function restoredPositions(
   header: BackupHeader,
@@ -49,7 +49,8 @@ export function restoredPositions(
   }
   for (const { id, name, copies, index, term } of header.keyspaces?.primary ?? []) {
     const voters = replicasOf(name, nodes, copies)
-    // An unconfirmed snapshot can have term 0, which means "before the first entry", so use at least term 1.
+    // Use at least term 1, because term 0 means "before the first entry". The backup can have term 0 if it read a
+    // replica without the leader's confirmation that the replica was up to date.
     if (voters.includes(node))
       places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
   }
@@ -59,8 +60,8 @@ export function restoredPositions(
 }
 
 /**
- * Returns a string that identifies the content of a node's restored tables. Two nodes with the same string have
- * identical tables, so one node's can be copied from the other's.
+ * Returns a string that identifies the content of a node's restored tables. Nodes with the same string have identical
+ * tables, so the tables can be copied from one such node to another.
  */
 export function tablesKey({ header, nodes, node }: RestoreTarget): string {
   const hasOwnShare = header.keyspaces?.quorum.some(({ copies }) => copies < nodes.length)

@@ -27,14 +27,20 @@ export interface RestoreTarget {
 
 const ringName = (nodes: readonly NodeId[]): string => nodes.toSorted((a, b) => a - b).join()
 
-/** The nodes that keep a key of a quorum keyspace, or a whole primary keyspace, as the running cluster would choose them. */
+/**
+ * Chooses the replica nodes for `name` as the running cluster would. `name` is either a key in a quorum keyspace, or
+ * the name of a primary-replica keyspace.
+ */
 export const replicasOf = (name: string, nodes: readonly NodeId[], copies: number): NodeId[] =>
   placementOf(ringName(nodes))
     .nodesFor(name, Math.min(copies, nodes.length))
     .map((node) => nodeId(Number(node)))
     .sort((a, b) => a - b)
 
-/** Rewrites the placement rows of the primary keyspaces in the backup, so that they name the new cluster and its nodes. */
+/**
+ * Rewrites the placement rows of the primary-replica keyspaces in the backup, so that they name the new cluster and its
+ * nodes.
+ */
 export function withNewPlacements(rows: readonly Row[], { header, clusterId, nodes }: RestoreTarget): Row[] {
   return rows.map((row) => {
     const name = row.key[0] === space.user ? keyspaceOfPlacement(row.key.subarray(1)) : undefined
@@ -48,8 +54,8 @@ export function withNewPlacements(rows: readonly Row[], { header, clusterId, nod
 }
 
 /**
- * Builds the row that lists the members among which the replicas of quorum keyspaces are fully distributed, naming the
- * new cluster's nodes. The backup's own row would make reads wait for the old members.
+ * Builds the row that records the new cluster's nodes as holding all replicas of the quorum keyspaces. The row in the
+ * backup names the old cluster's members, and would make reads wait for them.
  */
 export function stableMembers({ header, nodes }: RestoreTarget): RowChange {
   const value = userRowValue(versionFromNumber(header.index), utf8(ringName(nodes)), undefined)

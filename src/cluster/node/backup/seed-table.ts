@@ -80,7 +80,10 @@ export class ResumingSeeder implements TableSeeder {
     await this.#write(changes, this.#position)
   }
 
-  /** Removes the table's rows before `to` whose keys are not in `rows`. Returns those of `rows` that it has unchanged. */
+  /**
+   * Removes leftover table rows that sort before `to` and whose keys are not in `rows`. Returns the elements of `rows`
+   * that the table already holds with the same value.
+   */
   async #removeStale(rows: readonly Row[], to: Uint8Array | undefined): Promise<Set<Row>> {
     const kept = new Set<Row>()
     for (let at = 0; ; ) {

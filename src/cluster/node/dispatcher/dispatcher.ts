@@ -153,7 +153,10 @@ export class Dispatcher {
     clients.forget(from)
   }
 
-  /** Lets the groups that a disconnected member leads elect another leader early. See `Network.onMemberConnection`. */
+  /**
+   * Notifies the Raft groups that a member has connected or disconnected. A group whose leader has disconnected can
+   * then elect a new leader early. See `Network.onMemberConnection`.
+   */
   memberConnectionChanged(member: Endpoint, isConnected: boolean): void {
     if (this.#isClosed) return
     const { groups, heartbeats, router, scheduler } = this.#dependencies
@@ -173,7 +176,8 @@ export class Dispatcher {
     const dependencies = this.#dependencies
     switch (envelope.type) {
       case 'raft':
-        // Only members send Raft messages, each under its own id. A client could otherwise use its endpoint number as a node id.
+        // Drop a Raft message unless it comes from a cluster member and carries that member's own ID. Without this
+        // check, a client could pass off its endpoint number as a node ID.
         if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
         if (dependencies.partitions.receive(envelope.group, envelope.message)) return
         return dependencies.primaries.replica(envelope.group)?.receive(envelope.message)
@@ -268,7 +272,10 @@ export class Dispatcher {
     }
   }
 
-  /** Returns true if the request is for a quorum or primary keyspace, whose component has then taken it. */
+  /**
+   * Hands a request for a quorum or primary-replica keyspace to the component that serves that kind of keyspace.
+   * Returns false for any other request.
+   */
   #offerToReplication(
     request: Request,
     to: GroupId,

@@ -21,7 +21,7 @@ interface Outbox {
   readonly writer: EnvelopeWriter
   /** The forwarded requests in this message, which fail immediately if it cannot be sent. */
   forwards: number[]
-  /** Whether the outbox is queued for the end of the iteration. */
+  /** Whether this outbox is queued to be sent at the end of the current event-loop iteration. */
   isFilled: boolean
 }
 

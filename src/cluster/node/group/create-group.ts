@@ -50,8 +50,8 @@ export function createGroup(
     id: options.nodeId,
     random: () => random.next(),
     alignsHeartbeats,
-    // A primary-backup keyspace has an appointed leader. Turn hedging off, so that entries go to all followers at once,
-    // because a write may ask for more acknowledgements than a quorum.
+    // A primary-replica keyspace has an appointed leader. Turn hedging off, so that entries go to all followers at
+    // once, because a write may ask for more acknowledgements than a quorum.
     ...(appointed && { appointed, hedgeIntervalMs: 0 }),
   }
   const config = { ...raftDefaults, ...batchingDefaults, ...options.raft, ...own }
@@ -60,7 +60,7 @@ export function createGroup(
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
   const storage = { ...given, compareIntervalMs }
   const { stateMachine = stateMachineBounds } = storage
-  // A group with an appointed leader (a primary-backup keyspace) must accept sessions that are not in its own log,
+  // A group with an appointed leader (a primary-replica keyspace) must accept sessions that are not in its own log,
   // because its clients open their sessions in the system group.
   const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }
   return new Group({

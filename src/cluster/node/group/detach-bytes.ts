@@ -1,9 +1,6 @@
 import type { Entry } from '../../../protocols/raft/entry.ts'
 
-/**
- * Commands stay in their original buffer, without being copied, if it holds at most this many unrelated bytes plus as
- * many as the commands themselves take.
- */
+/** Commands are copied out of their buffer only if it is larger than twice their size plus this many bytes. */
 const SLACK_BYTES = 256
 const SLAB_BYTES = 16 << 10
 

@@ -10,15 +10,15 @@ interface FlushesDependencies {
   readonly stateMachine: StateMachine
   readonly storage: StorageOptions
   readonly runtime: Runtime
-  /** Allows the log up to this entry to be discarded, except for `keepBytes`. */
+  /** Allows the log up to `index` to be discarded, as long as the newest `keepBytes` of the log remain. */
   readonly compact: (index: LogIndex, keepBytes: number) => void
   /** The memory budget that all partitions of a node share. */
   readonly budget?: MemoryBudget | undefined
 }
 
 /**
- * The change feed refers to log entries instead of copying them. This limits the log that is retained for it, as a
- * multiple of the normal retention (`logKeepBytes`).
+ * Limits how much Raft log is retained for the change feed, as a multiple of the normal retention (`logKeepBytes`). The
+ * feed needs the log because it refers to log entries instead of copying them.
  */
 const FEED_LOG_FACTOR = 4
 
@@ -133,8 +133,8 @@ export class Flushes implements BudgetConsumer {
   }
 
   /**
-   * The maximum bytes of log that the change feed may keep from being truncated. For a partition, the feed's own size
-   * is allowed in addition to its share, because the node's memory budget already counts it.
+   * The maximum bytes of log to retain for the change feed. A partition's limit includes the size of the feed itself,
+   * because the node's memory budget already accounts for those bytes.
    */
   get #feedLogBytesMax(): number {
     const { budget, storage } = this.#dependencies

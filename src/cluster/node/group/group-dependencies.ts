@@ -20,7 +20,7 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly lingerMs: number
   /** Called when the members, their records or the leader change. */
   readonly membersChanged: () => void
-  /** Asks whether a node may be removed. The response says what prevents it. */
+  /** Asks whether a node may be removed from the cluster. A refusal says what blocks the removal. */
   readonly askToLeave: MemberRequestDependencies['askToLeave']
   /**
    * Called before the leader proposes a command, to coordinate leases between the system group and the partitions; see

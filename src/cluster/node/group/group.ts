@@ -38,7 +38,7 @@ import { SnapshotTransfers } from './snapshot-transfers.ts'
 import { LeaderTime } from './time/leader-time.ts'
 import { TickTimer } from './time/tick-timer.ts'
 
-/** Timeout of one request for the end of the leader's log. */
+/** The timeout for asking the leader where its change feed ends. */
 const END_MS_MAX = 2_000
 
 /**
@@ -68,7 +68,9 @@ export class Group {
   readonly #slab: Slab | undefined
   #isStepping = false
   #isClosed = false
-  /** The last token that identified a request to the Raft core. All kinds of request share it, so each is unique. */
+  /**
+   * The last token issued for a request to the Raft core. All request kinds share this counter, so tokens are unique.
+   */
   #lastToken = 0
   readonly #memberships = new Map<LogIndex, Membership>()
   readonly #memberRequests: MemberRequests
@@ -183,7 +185,7 @@ export class Group {
     else if (membership.voters.length === 0) this.#step({ type: 'compact', nowMs, index, keepBytes: 0 })
   }
 
-  /** Proposes a change without further checks, if this node leads. Responds once the change is in effect. */
+  /** Proposes a membership change without further checks, if this node leads. Responds once it is in effect. */
   changeMembership(change: MembershipChange, request: OpenRequest): void {
     this.#memberRequests.propose(change, request)
   }
@@ -397,7 +399,7 @@ export class Group {
         this.#memberRequests.leadershipLost()
         return this.#proposals.leadershipLost()
       case 'membership':
-        // Keep the membership until its entry is applied. One from an installed snapshot is already in the table.
+        // Remember the new membership until its log entry is applied. A snapshot's membership is already in the table.
         if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
         return
       case 'deadline':

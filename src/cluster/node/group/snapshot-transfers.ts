@@ -95,7 +95,8 @@ export class SnapshotTransfers {
     const incoming = this.#incoming
     assert(incoming?.meta.index === meta.index, 'chunks follow the first one of their snapshot')
     incoming.receiver.write(chunk, bytes, (error) => {
-      // A chunk of an abandoned snapshot is acknowledged too, because the core counts its outstanding chunks.
+      // Ignore a write error if this snapshot has been abandoned. Acknowledge the chunk even then, because the Raft
+      // core counts the chunks that are still being written.
       if (error !== undefined && this.#incoming === incoming) this.#failed(error)
       this.#step({ type: 'snapshot-written', index: meta.index, chunk })
     })

@@ -11,8 +11,8 @@ beforeEach(() => {
 })
 
 /**
- * The messages that the first of three members sends during one second of `hastenFirstElection`, with `running` nodes
- * up.
+ * Runs `hastenFirstElection` for one second on node 1 of a three-member group, with `running` nodes up. Returns the
+ * vote requests that node 1 sent.
  */
 function asked(solo: Solo, running: number): readonly string[] {
   let runtime: Runtime | undefined

@@ -10,8 +10,10 @@ const GIVE_UP_MS = 5_000
 /**
  * Starts a new Raft group's first election early. There is no leader to wait for, so the member `first` campaigns as
  * soon as it can reach a majority, instead of after an election timeout. It uses pre-vote, and yields if another node
- * was faster. If `first` is not a voter yet, another member campaigns. `begunIn` is the initial term of a group created
- * by a split: its nodes start only after copying their rows, so the vote request is repeated until they respond.
+ * was faster. If `first` is not a voter yet, the voter with the lowest ID campaigns.
+ *
+ * For a group created by a partition split, pass its initial term as `begunIn`. The replicas of such a group start only
+ * after copying their rows, so the vote request is repeated until they respond.
  */
 export function hastenFirstElection(
   runtime: Runtime,

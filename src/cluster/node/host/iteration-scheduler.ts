@@ -11,8 +11,8 @@ export class IterationScheduler {
   #isQuiet = (): boolean => false
   #isDue = false
   /**
-   * True while the deferred work at the end of an iteration runs. If that work requests another iteration, it has
-   * interrupted a long task, so sockets and timers must get to run first.
+   * True while the deferred work at the end of an iteration runs. Deferred work requests another iteration when it is
+   * one step of a long task, so sockets and timers must get to run before that next iteration.
    */
   #isEnding = false
   readonly #run = (): void => this.#take()

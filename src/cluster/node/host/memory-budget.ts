@@ -34,8 +34,9 @@ export class MemoryBudget {
   readonly #due = new Set<BudgetConsumer>()
   readonly #flushing = new Set<BudgetConsumer>()
   /**
-   * One element per past recount, oldest first: for each partition, a function that drops the changes that its feed
-   * held then. This lets the node drop its oldest changes first, whichever partition has them.
+   * Checkpoints of the partitions' change feeds, oldest first, taken when memory use is recounted. Each maps a
+   * partition to a function that drops its changes up to the checkpoint. This lets the node drop its oldest changes
+   * first, whichever partition has them.
    */
   readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0

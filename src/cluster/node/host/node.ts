@@ -50,10 +50,10 @@ const ANNOUNCE_TIMEOUT_MS = 2_000
 const PLAN_TIMEOUT_MS = 2_000
 
 /**
- * Opens a node: takes its data directory, recovers log and tables, and joins its peers.
+ * Opens a node: locks its data directory, recovers the log and tables, and connects to its peers.
  *
- * Errors: `data-directory` (another node's, a newer format, in use), `forgotten` (empty although the node is known),
- * `corrupt`, `disk`.
+ * Errors: `data-directory` if the directory belongs to another node, has a newer format or is in use; `forgotten` if
+ * the directory is empty although the node has run before; `corrupt`; `disk`.
  */
 export function openNode(
   runtime: Runtime,

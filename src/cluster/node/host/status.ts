@@ -32,7 +32,7 @@ export interface NodeStatus {
   readonly protocol_version_max: number
   /** Absent if no keyspace is split. */
   readonly partitions?: PartitionsStatus
-  /** Leaderless and primary keyspaces; absent if there are none. */
+  /** Leaderless and primary-replica keyspaces; absent if there are none. */
   readonly keyspaces?: readonly KeyspaceStatus[]
 }
 

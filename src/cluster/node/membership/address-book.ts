@@ -141,7 +141,10 @@ export class AddressBook {
     runtime.network.setPeers(peers, gone)
   }
 
-  /** Whether the node is removed and no longer an outgoing voter. Until then, its vote may be needed. */
+  /**
+   * Whether the node was removed and has left the Raft membership entirely. During joint consensus, a removed node is
+   * still an outgoing voter, and its vote may be needed.
+   */
   #isGone(node: NodeId): boolean {
     const { members, raft } = this.#dependencies
     if (members.get(node)?.removedAt === undefined) return false

@@ -118,8 +118,8 @@ export class DataHandover {
       return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
-        // A loss is accepted without --force only for a dead node that had not started a handover. A node that stopped
-        // during its handover was expected to leave without a loss.
+        // Without --force, accept data loss only if the node is dead and never started handing over its data. If the
+        // node stopped during a handover, the operator expected a removal without loss.
         const isExpected = progress.isDead && !this.#leavingMembers.leaving.includes(node)
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))

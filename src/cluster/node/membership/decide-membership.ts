@@ -14,7 +14,7 @@ export interface LeaderView {
   readonly records: readonly MemberRecord[]
   /** The protocol version in use. */
   readonly protocolVersion: number
-  /** The versions of the node to be promoted; undefined if it did not respond. */
+  /** The Dure release and protocol version of the node to be promoted; undefined if it did not respond. */
   readonly versions: Versions | undefined
   /** Whether the node is connected and has responded within an election timeout. True for this node. */
   isReachable(node: NodeId): boolean
@@ -25,7 +25,7 @@ export interface LeaderView {
   matchOf(node: NodeId): number
   /** Whether the node is known to lag too far to lead soon. */
   isFarBehind(node: NodeId): boolean
-  /** The last term in which this leader saw `node` as the leader, or 0. */
+  /** The last term in which this node saw `node` lead the cluster, or 0 if it never did. */
   lastTermLedBy(node: NodeId): number
 }
 

@@ -34,7 +34,7 @@ export interface DirectoryReport {
    * the most acknowledged writes.
    */
   readonly lastTerm: Term
-  /** The last index that it knew to be committed. */
+  /** The last log index that the node knew to be committed. */
   readonly commitIndex: LogIndex
   readonly membership: Membership
   /** Every keyspace that is not stored in the main log. */
@@ -53,7 +53,7 @@ export interface StoppedNode {
 export interface ForceNewClusterOptions extends StoppedNode {
   /** The ID of the new cluster. It must never have been used before. */
   readonly newClusterId: string
-  /** Reports of other stopped nodes. With them, replicas that lag behind theirs are reported as incomplete too. */
+  /** Reports of other stopped nodes. A keyspace is also reported as incomplete if this node lags behind one of them. */
   readonly others?: readonly NodeInventory[]
 }
 

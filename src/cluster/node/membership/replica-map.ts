@@ -14,7 +14,7 @@ import type { KeyspaceStatus } from '../host/status.ts'
 import { staying } from '../state-machine/leaving-members.ts'
 
 /**
- * Answers where the replicas of leaderless and primary-backup keyspaces are, according to this node's copy of the
+ * Answers where the replicas of leaderless and primary-replica keyspaces are, according to this node's copy of the
  * system group's rows.
  */
 export class ReplicaMap {
@@ -33,14 +33,14 @@ export class ReplicaMap {
   }
 
   /**
-   * The replica count of each leaderless and primary-backup keyspace, for the node's status. Undefined if there are
+   * The replica count of each leaderless and primary-replica keyspace, for the node's status. Undefined if there are
    * none.
    */
   get status(): readonly KeyspaceStatus[] | undefined {
     const found = this.settings.map(([name, settings]) => {
       const assigned = this.#assignable(settings).length
       const placement = this.#keyspaces.primaries.placementOf(name)
-      // For a primary-backup keyspace, count the in-sync replicas. With `acknowledge: 'all'`, count the assigned
+      // For a primary-replica keyspace, count the in-sync replicas. With `acknowledge: 'all'`, count the assigned
       // replicas instead, because replicas leave and rejoin the in-sync set in normal operation.
       const counted =
         settings.copy === 'primary' && settings.acknowledge !== 'all' ? placement?.inStep : undefined
@@ -55,7 +55,7 @@ export class ReplicaMap {
     return this.#system.stateMachine.members.get(nodeId(node))?.removedAt !== undefined
   }
 
-  /** The keyspaces that have too few replicas once `node` holds none. */
+  /** The keyspaces that would have too few replicas without `node`. */
   weakenedWithout(node: NodeId): WeakenedKeyspace[] {
     return this.settings.flatMap(([name, settings]) => {
       const others = this.#assignable(settings).filter((other) => other !== node)
@@ -63,7 +63,7 @@ export class ReplicaMap {
     })
   }
 
-  /** The primary keyspaces whose placement names `node`. */
+  /** The primary-replica keyspaces whose placement names `node`. */
   primariesOn(node: NodeId): string[] {
     const { primaries } = this.#keyspaces
     return [...primaries.settings.keys()].filter((name) => {
@@ -111,8 +111,8 @@ export class ReplicaMap {
     }
     const { voters } = this.#system.raft.membership
     if (!voters.includes(node)) return undefined
-    // Check every consistent hashing ring that may hold data: that of the stable members, on which the replicas were
-    // last complete, and the current one, which has received the writes since.
+    // Check every consistent hashing ring that may hold data. The ring of `stableMembers` is the last one on which all
+    // replicas were complete, and the current ring has received the writes since then.
     const rings = [
       voters,
       staying(voters, leavingMembers),
@@ -125,7 +125,7 @@ export class ReplicaMap {
   }
 
   /**
-   * The members that may hold replicas of a keyspace. Learners store replicas of primary-backup keyspaces, but not of
+   * The members that may hold replicas of a keyspace. Learners store replicas of primary-replica keyspaces, but not of
    * leaderless ones.
    */
   #assignable({ copy }: ReplicatedSettings): readonly NodeId[] {

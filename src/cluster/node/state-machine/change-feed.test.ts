@@ -126,7 +126,7 @@ describe('the feed refers to the log', () => {
     const steady = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     const shaken = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     for (let round = 0; round < 12; round++) {
-      // A lease ends, keys expire, and some deletions find nothing.
+      // Each round covers the special cases: a lease ends, keys expire, and a delete finds no key.
       for (const machine of [steady, shaken]) {
         const lease = machine.index + 1
         machine.apply(grant(100, round * 1_000))
@@ -141,7 +141,7 @@ describe('the feed refers to the log', () => {
       for (let index = shaken.index + 1; index <= lost; index++) shaken.again(index)
       expect(shaken.machine.feed.compactedIndex).toBe(steady.machine.feed.compactedIndex)
       expect(shaken.changes()).toEqual(steady.changes())
-      // Crash again immediately, keeping only what was written since the last flush.
+      // Crash again without a flush in between, and replay the lost entries once more.
       shaken.crash()
       for (let index = shaken.index + 1; index <= lost; index++) shaken.again(index)
       expect(shaken.changes()).toEqual(steady.changes())
@@ -160,7 +160,7 @@ describe('the feed refers to the log', () => {
       if (i % 10 === 9) machine.flush(8_000)
       longest = Math.max(longest, machine.logLength)
     }
-    // An entry counts as 128 bytes and its data.
+    // Each log entry counts as 128 bytes plus its data towards the limit of 8,000 bytes.
     expect(longest).toBeLessThan(8_000 / 128 + 10)
     expect(feedBytes(machine)).toBeGreaterThan(20 * asReferences)
     machine.crash()

@@ -35,8 +35,8 @@ const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 /** The approximate overhead of a log entry besides its data, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
 /**
- * When the change feed would keep more of the Raft log than its limit allows, older entries are copied into the table
- * until the log that it still needs is only this fraction of the limit.
+ * The fraction of its log retention limit that the change feed shrinks to after exceeding that limit. The feed releases
+ * Raft log entries by copying the older ones into the table.
  */
 const HELD_AFTER_SPILL = 1 / 4
 
@@ -115,8 +115,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Adds an entry's changes: its commit, retained as the log's own bytes, and the extra data from
-   * `encodeExtra`.
+   * Adds one log entry to the feed. `commit` is the encoded command, which is retained without copying. `extra` holds
+   * the effects that the command does not show (see `encodeExtra`).
    */
   append(index: LogIndex, extra: Uint8Array, commit: Uint8Array | undefined, changes: RowChange[]): void {
     const sizeBytes = entrySizeBytes(extra, commit)
@@ -143,10 +143,10 @@ export class ChangeFeed {
   }
 
   /**
-   * Returns the rows for the changes that are not in the table yet. They refer to the log, which must then be
-   * retained after `logNeededAfter`. If that would exceed `logBytesMax`, as when many entries changed
-   * nothing, older entries are copied into the rows. With 0 the table is self-contained, as a snapshot
-   * requires.
+   * Returns the table rows that persist the feed's unsaved changes. The rows refer to Raft log entries, so the log must
+   * be retained after `logNeededAfter`. If the retained log would exceed `logBytesMax` (for example because many
+   * entries changed nothing), older entries are copied into the rows instead. With a `logBytesMax` of 0, the table does
+   * not depend on the log, as a snapshot requires.
    */
   writeDirty(logBytesMax: number): RowChange[] {
     const changes: RowChange[] = []

@@ -120,6 +120,6 @@ function refusalOfClaim(
   const isAccepted =
     prefixes.every(isOrdinary) &&
     !command.comparisons.some(({ key }) => keyspaces.isStoredElsewhere(key) || keyspaces.refusal(key))
-  // The message is short because the session stores it. Clients never show it.
+  // Keep this message short, because the client's session stores it for retries. Users never see it.
   return isAccepted ? undefined : 'emulate this claim with range and commit'
 }

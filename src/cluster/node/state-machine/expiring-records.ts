@@ -20,8 +20,8 @@ export class ExpiringRecords {
   readonly #space: number
   readonly #expirySpace: number
   /**
-   * A lower bound of the time index. Removed rows stay in the table as tombstones until a flush, and scans
-   * start here to skip them.
+   * The key at which scans of the expiry index start. Removed rows stay in the table as tombstones until a flush, and
+   * starting here skips them.
    */
   #oldest: Uint8Array
 
@@ -78,7 +78,8 @@ export class ExpiringRecords {
       changes.push({ key: this.#oldest, value: undefined })
       const name = row.key.slice(1 + TIME_BYTES)
       if (replaced !== undefined && compareBytes(name, replaced) === 0) continue
-      // A name that was reused after it expired has a newer record, which is kept.
+      // Delete the record only if its timestamp matches this index row. Otherwise its name was reused by a newer
+      // record.
       const key = this.#rowKey(name)
       const record = this.#table.get(key)
       if (record === undefined || numberAt(record, 0) !== writtenMs) continue

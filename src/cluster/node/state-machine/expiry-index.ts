@@ -65,7 +65,7 @@ export class ExpiryIndex {
   /** Returns copies of up to `max` index rows of expired keys. The caller must remove them. */
   takeExpired(logTimeMs: number, max: number): Uint8Array[] {
     const expired: Uint8Array[] = []
-    // A key is still live at its expiry time, and the end of a scan is exclusive.
+    // The scan's end is exclusive, so it skips keys that expire exactly at `logTimeMs`, which are still live.
     const to = rowAt(logTimeMs)
     for (const row of this.#table.scan(this.#from, to)) {
       if (expired.length === max) break

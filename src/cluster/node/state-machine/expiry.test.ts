@@ -194,7 +194,7 @@ describe('what is due at once', () => {
   test('and at one and the same time is found, in whatever order the keys came', () => {
     const machine = new Machine(bounds)
     const keys = Array.from({ length: 24 }, (_, i) => `k${String(i).padStart(2, '0')}`)
-    // Each key sorts before the current first key.
+    // Write the keys in reverse order, so that each becomes the first row of the expiry index.
     for (const key of keys.toReversed()) {
       machine.apply(commit({ operations: [brief(key, 100)] }))
       expect(machine.machine.nextDueMs).toBe(101)
@@ -206,7 +206,7 @@ describe('what is due at once', () => {
     machine.apply(advance(101))
     expect(left()).toEqual(keys.slice(10))
     expect(machine.machine.nextDueMs).toBe(101)
-    // It expires at its new time, and the other keys still expire.
+    // Rewrite k23 with a new TTL. It must expire at its new time, without keeping the other keys from expiring.
     machine.apply(commit({ operations: [brief('k23', 100)] }))
     expect(left()).toEqual(keys.slice(20))
     machine.apply(advance(101))

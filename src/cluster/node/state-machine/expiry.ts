@@ -119,7 +119,7 @@ export class Expiry {
     }
   }
 
-  /** Removes a lease with all its keys, however many. In the result, `existed` means that it had not expired. */
+  /** Removes a lease and all its keys, however many. The result's `existed` says whether the lease was still live. */
   end(id: LeaseId, logTimeMs: number, removal: Removal): CommandResult {
     if (this.shared !== undefined) return this.#endShared(this.shared, id, removal)
     const lease = this.leases.find(id)

@@ -38,8 +38,8 @@ export type CommandAt = (index: number) => Uint8Array | undefined
  *
  * | form | value |
  * | --- | --- |
- * | references | `ff`, size as entries; items: indexes passed over, kind, then how many (a run) or the extra. The log has to keep the entries |
- * | entries | each: size (u32), index (u48), size of the extra (u32), extra, command |
+ * | references | `ff`, the block's size in the `entries` form, then per item: the number of skipped log indexes, the item kind, and the run length or extra data. The Raft log must retain the entries |
+ * | entries | per entry: size (u32), index (u48), size of the extra data (u32), extra data, command |
  */
 export class FeedBlock {
   readonly firstIndex: number

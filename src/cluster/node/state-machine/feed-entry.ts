@@ -16,7 +16,7 @@ import type { Mark } from './tracked-keyspaces.ts'
 /** The changes of one log entry. */
 export interface EntryChanges {
   readonly index: LogIndex
-  /** Views of the feed's memory. Do not modify them, and avoid retaining them. */
+  /** The keys and values are views of the change feed's memory. Do not modify them, and avoid retaining them. */
   readonly changes: readonly WireChange[]
 }
 
@@ -66,7 +66,7 @@ export function encodeExtra({ removed, missed, numbers, moved, marks }: Extra): 
   if (moved !== undefined) return encodeMoves(removed, moved)
   if (removed.length === 0 && missed === undefined && numbers === undefined && marks === undefined)
     return noExtra
-  // The buffer lives as long as the entry, and usually holds one number, so start small.
+  // Start with a small buffer, because the feed retains the whole buffer and it usually holds only one number.
   const writer = new ByteWriter(removed.length === 0 ? 24 : 256)
   writer.varint(removed.length)
   for (const key of removed) writer.bytes(key)

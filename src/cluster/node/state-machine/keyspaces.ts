@@ -59,7 +59,7 @@ export class Keyspaces implements OwnedKeyRange {
   #leavingMembers = noLeavingMembers
   /** Called when the members or the leaderless keyspaces change. */
   onChange: () => void = () => {}
-  /** The keyspaces with a primary. */
+  /** The primary-replica keyspaces. */
   readonly primaries = new PrimaryKeyspaces()
   #protocolVersion = PROTOCOL_VERSION_MIN
 
@@ -163,8 +163,8 @@ export class Keyspaces implements OwnedKeyRange {
   }
 
   /**
-   * Whether a key belongs to a leaderless or primary keyspace. Keys of partitions are refused by the
-   * `OwnedKeyRange` methods instead.
+   * Whether a key belongs to a leaderless or primary-replica keyspace. Split keyspaces are not covered here, because
+   * the `OwnedKeyRange` methods already refuse their keys.
    */
   isStoredElsewhere(key: Uint8Array): boolean {
     return this.of(key) !== undefined || this.primaries.nameOf(key) !== undefined
@@ -217,8 +217,8 @@ export class Keyspaces implements OwnedKeyRange {
   }
 
   /**
-   * Returns the name of a quorum or primary keyspace within the range, if there is one. A watch cannot show the changes of
-   * such a keyspace.
+   * Returns the name of a quorum or primary-replica keyspace within the range, if there is one. A watch cannot show the
+   * changes of such a keyspace.
    */
   unwatchableWithin(range: KeyRange, index?: number): string | undefined {
     if (this.#createdRanges.size === 0) return undefined

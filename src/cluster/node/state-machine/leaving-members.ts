@@ -2,7 +2,10 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { KeyspaceLoss } from '../../../ports/key-value/node-removal.ts'
 
-/** The row of the system group that records which nodes give up their replicas of leaderless and primary keyspaces. */
+/**
+ * The row of the system group that records which nodes give up their replicas of leaderless and primary-replica
+ * keyspaces.
+ */
 export interface LeavingMembers {
   /** Nodes that are drained or about to be removed. They are assigned no replicas. */
   readonly leaving: readonly NodeId[]
@@ -19,7 +22,10 @@ export const noLeavingMembers: LeavingMembers = { leaving: [], handedOver: [], r
 export const encodeLeavingMembers = (leavingMembers: LeavingMembers): Uint8Array =>
   utf8(JSON.stringify(leavingMembers))
 
-/** Never throws, because an administrator can write any bytes into the row and every node applies them. */
+/**
+ * Decodes the row that lists the leaving members. It never throws, because an administrator can write arbitrary bytes
+ * to the row, and every node decodes them.
+ */
 export function decodeLeavingMembers(value: Uint8Array | undefined): LeavingMembers {
   if (value === undefined) return noLeavingMembers
   try {

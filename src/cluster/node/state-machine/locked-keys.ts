@@ -62,7 +62,8 @@ export class LockedKeys {
     for (const { kind, key } of command.operations) {
       const on = kind === 'put' ? keyOfIntent(key) : undefined
       const row = on && this.#table.get(userRowKey(on), ROW_HEAD_BYTES)
-      // The key could expire before the transaction ends, which would invalidate its read.
+      // Refuse a key with a TTL or lease. If it expired while locked, the value that the transaction read would be
+      // stale.
       if (row !== undefined && rowAttachment(row) !== undefined) return withTimeToLive
     }
     return undefined

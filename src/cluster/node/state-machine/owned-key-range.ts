@@ -18,15 +18,21 @@ export interface OwnedKeyRange {
    * clusters one group owns every key.
    */
   readonly isDivided: boolean
-  /** Set for a partition. Omitted for the system group, and for a keyspace with a primary. */
+  /** Set for a partition. Omitted for the system group, and for a primary-replica keyspace. */
   readonly isPartition?: true
   /** Set once a partition has been split and owns no keys. */
   isSealed: boolean
   /** Why the group does not own the key; undefined if it does. */
   refusal(key: Uint8Array): string | undefined
-  /** Why the group may not own the whole range; undefined if it does. */
+  /**
+   * Returns the reason for refusing a range that could include keys of other groups; undefined if this group owns it
+   * all.
+   */
   rangeRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined
-  /** Like `rangeRefusal`, for a range read. A reader that knows the map asks each partition for its part. */
+  /**
+   * Returns the reason for refusing a range read, or undefined. Unlike in `rangeRefusal`, a partition accepts any range
+   * within its keyspace, because the client asks each partition for its part of the range.
+   */
   readRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined
 }
 
@@ -43,7 +49,7 @@ export class PartitionKeyRange implements OwnedKeyRange {
   readonly #from: string
   readonly #to: string | undefined
 
-  /** `map` is any map that lists the partition and its neighbors as they were when it was created. */
+  /** `map` is any version of the partition map that gives this partition the key boundaries it was created with. */
   constructor(id: GroupId, keyspace: string, map: PartitionMap) {
     this.#id = id
     this.#map = map

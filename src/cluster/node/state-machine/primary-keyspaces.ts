@@ -7,7 +7,7 @@ import {
   type PrimarySettings,
 } from '../../../ports/key-value/primary-settings.ts'
 
-/** The part of the keyspace map for keyspaces with a primary: their settings and current placement. */
+/** The part of the keyspace map for primary-replica keyspaces: their settings and current placement. */
 export class PrimaryKeyspaces {
   readonly #settings = new Map<string, PrimarySettings>()
   readonly #placements = new Map<string, PrimaryPlacement>()
@@ -15,7 +15,7 @@ export class PrimaryKeyspaces {
   /** A counter that increases with each change. */
   revision = 0
 
-  /** Enables or disables keyspaces with a primary. They take effect only once every member supports them. */
+  /** Enables or disables primary-replica keyspaces. They take effect only once every member supports them. */
   use(isInUse: boolean): void {
     this.#isInUse = isInUse
     this.revision++
@@ -31,7 +31,7 @@ export class PrimaryKeyspaces {
 
   /** The name of the key's keyspace if it has a primary, and otherwise undefined. */
   nameOf(key: Uint8Array): string | undefined {
-    // Fast path: most clusters have no keyspace with a primary.
+    // Fast path: most clusters have no primary-replica keyspace.
     const { settings } = this
     if (settings.size === 0) return undefined
     const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))

@@ -24,7 +24,7 @@ import {
 /** The log retained for the feed: about ten entries. */
 const LOG_BYTES_MAX = 1_500
 
-/** Small enough that every bound is reached. */
+/** Limits that are small enough for the test to reach each of them. */
 const bounds: StateMachineBounds = {
   feed: { bytesMax: 600, entriesMax: 12, blockBytes: 150 },
   expiredPerEntryMax: 3,
@@ -170,7 +170,10 @@ const observed = ({ machine, index }: Machine) => ({
   entries: [...machine.feed.after(machine.feed.compactedIndex)],
 })
 
-/** Each node decides independently which changes it copies into the table and which it leaves in the log. */
+/**
+ * Filters out the change feed's rows. They can differ between nodes, because each node decides independently which
+ * changes it copies into the table and which it leaves in the log.
+ */
 const withoutFeed = (rows: readonly [string, string][]) =>
   rows.filter(([key]) => !key.startsWith(`0${space.change}`))
 

@@ -6,8 +6,8 @@ import { type Version, versionFromNumber } from '../../../ports/key-value/versio
 import type { Row } from '../../storage/table/table.ts'
 
 /**
- * The layout of the state machine's table. The first byte of a row key is its space, so the whole state is
- * one ordered set of rows that one snapshot carries.
+ * The key prefixes ("spaces") of the state machine's table. The first byte of a row's key identifies the kind of row,
+ * so the whole state is one ordered set of rows and fits in one snapshot.
  */
 export const space = {
   /** Key prefix of the single row that stores the log time (the replicated clock that log entries advance). */
@@ -35,7 +35,7 @@ export const space = {
   sequence: 0x0d,
   /** Key prefix of the rows that record when a partition ended each lease. Used only in partitions. */
   endedLease: 0x0e,
-  /** User keys. This is the last space, so that a range to the end needs no upper bound. */
+  /** Key prefix of user rows. It is the highest prefix, so that a scan to the last user key needs no upper bound. */
   user: 0x10,
 } as const
 
@@ -58,7 +58,7 @@ export type Attachment =
   /** The value expires once log time (the replicated clock that log entries advance) exceeds this. */
   | { readonly kind: 'expiry'; readonly expiresAtMs: number }
 
-/** The table's key of a user's key. */
+/** Converts a user's key to the key of its row in the table. */
 export function userRowKey(key: Uint8Array): Uint8Array {
   const rowKey = Buffer.allocUnsafe(key.length + 1)
   rowKey[0] = space.user
@@ -125,7 +125,7 @@ export function storedRow(row: Row): StoredRow {
 export function systemRowKey(inSpace: number, number: number, bytes?: Uint8Array): Uint8Array {
   const rowKey = new Uint8Array(9 + (bytes?.length ?? 0))
   rowKey[0] = inSpace
-  // Positive doubles order like their bytes.
+  // The big-endian bytes of positive doubles sort in numeric order.
   putNumber(rowKey, 1, number)
   if (bytes !== undefined) rowKey.set(bytes, 9)
   return rowKey

@@ -41,7 +41,7 @@ test('the same sessions make way on a node that restarted as on the others', () 
   const sessions = new Sessions()
   let count = 0
   while (sessions.open(sessionId(count + 1), 0, 3)) count++
-  // The first two are used at the same log time, in reverse order of their ids.
+  // Use session 1 again, so that it has the same timestamp as session 2 but is the more recently used.
   sessions.before(sessionId(1), 1, 1, 0)
   for (let id = 3; id <= count; id++) sessions.before(sessionId(id), 1, 1, 1)
 

@@ -32,7 +32,7 @@ interface Session extends Used<Session> {
   readonly id: SessionId
   /** Log time of the last command. */
   usedMs: number
-  /** The responses to all lower sequence numbers were acknowledged. */
+  /** The client has acknowledged the responses for all sequence numbers below this one. */
   lowWater: number
   /**
    * The responses that the client has not acknowledged, by sequence number. They are encoded only at a flush, because
@@ -58,14 +58,14 @@ export class Sessions {
   readonly #idleMsMax: number
   readonly #acceptsExternal: boolean
   /**
-   * The highest session ID that this group has removed. Used for sessions opened in another group's log, so that a
-   * removed one cannot start again here.
+   * The highest session ID that this group has removed. A session that was opened in another group is created here by
+   * its first command, and this bound keeps a removed session from being created again.
    */
   #lastForgotten = sessionId(0)
 
   /**
-   * `idleMsMax`: the log time after which an idle session expires. `acceptsExternal`: sessions are opened in
-   * another log, and start here with their first command.
+   * An idle session expires after `idleMsMax` of log time (the replicated clock). With `acceptsExternal`, clients open
+   * their sessions in another group, and a session is created here by its first command.
    */
   constructor(idleMsMax = SESSION_IDLE_MS_MAX, acceptsExternal = false) {
     this.#idleMsMax = idleMsMax
@@ -205,7 +205,10 @@ const newSession = (id: SessionId, usedMs: number, lowWater: number): Session =>
   ...{ older: undefined, newer: undefined },
 })
 
-/** A client may send any number, so iterate over the smaller of the sequence range and the stored responses. */
+/**
+ * Discards the stored responses with sequence numbers below `lowWater`. A client can send an arbitrarily large
+ * `lowWater`, so this iterates over the sequence range or the stored responses, whichever is smaller.
+ */
 function acknowledge(session: Session, lowWater: number): void {
   if (lowWater - session.lowWater <= session.responses.size) {
     for (let sequence = session.lowWater; sequence < lowWater; sequence++) forget(session, sequence)

@@ -21,7 +21,7 @@ beforeEach(() => {
 })
 
 const write = (operation: RowOperation) => partition.apply(commit({ operations: [operation] }))
-/** Every TTL has also expired by then. */
+/** Ends the lease, at a log time by which every TTL in these tests has also expired. */
 const endLease = () => partition.apply({ kind: 'end-lease', logTimeMs: 9_000, lease }).kind
 function finish(...operations: RowOperation[]): void {
   partition.flush()

@@ -43,7 +43,7 @@ export class SharedLeases {
     return this.#ended.has(lease)
   }
 
-  /** `index` is the index of the entry that ends the lease. */
+  /** Records that a lease has ended in this partition. `index` is the log index of the command that ended it. */
   end(lease: LeaseId, index: number, changes: RowChange[]): void {
     if (this.#ended.has(lease)) return
     this.#ended.add(lease)

@@ -188,7 +188,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
   let refused = 0
   fc.assert(
     fc.property(kinds, fc.uint8Array({ maxLength: 5 }), (kind, rest) => {
-      // Too short for a log time.
+      // At most five bytes follow the kind, so the command is too short to hold its six-byte timestamp.
       const answer = machine.apply(Uint8Array.of(COMMAND_FORMAT, kind, ...rest))
       expect(answer).toMatchObject({ kind: 'invalid', message: expect.stringContaining('malformed command') })
       refused++

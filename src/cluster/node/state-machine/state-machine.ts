@@ -91,8 +91,8 @@ export class StateMachine {
   /** The keys that this group owns: those of a partition, or all that the map does not assign elsewhere. */
   readonly ownedRange: OwnedKeyRange
   /**
-   * Keys locked by cross-partition transactions. Only partitions have any: the system group decides each transaction
-   * that it is part of, so it needs no locks.
+   * Keys locked by cross-partition transactions. Set only in partitions. The system group needs no locks, because its
+   * own commit decides the outcome of any transaction that involves it.
    */
   readonly lockedKeys: LockedKeys | undefined
   /** The keyspaces with secondary indexes. Set only in the system group. */
@@ -228,9 +228,9 @@ export class StateMachine {
   }
 
   /**
-   * Writes the in-memory state to the table. Call it right before a flush takes its position, with no entry
-   * in between. Returns the index after which the log is still needed once the flush is durable (at most
-   * `logBytesMax` bytes), or undefined if none is.
+   * Writes the in-memory state to the table. Call it right before a flush starts, with no entry applied in between.
+   * Returns the index after which the log must be retained once the flush is durable, or undefined if the table does
+   * not depend on the log. The retained part is at most `logBytesMax` bytes.
    */
   prepareFlush(logBytesMax = Number.POSITIVE_INFINITY): LogIndex | undefined {
     const time = new Uint8Array(8)
@@ -250,8 +250,8 @@ export class StateMachine {
     } catch (error) {
       // Skipping the command would make this replica diverge silently, so stop the node instead.
       if (error instanceof UnknownCommandError) throw writtenByNewer(work.index, error)
-      // Leaders validate commands before proposing them. Every version treats malformed bytes of a known kind
-      // in the same way.
+      // A malformed command of a known kind should not occur, because leaders validate commands. Rejecting it is safe:
+      // every Dure version does the same, so replicas do not diverge.
       if (error instanceof DureError) return { kind: 'invalid', message: error.message }
       throw error
     }
@@ -333,8 +333,8 @@ export class StateMachine {
   }
 
   /**
-   * Runs before the command, which must not see expired keys. No read runs in between, so readers see one
-   * atomic step.
+   * Removes expired keys before a command is applied, so that the command does not see them. No read runs in between,
+   * so readers see the expiry and the command as one atomic step.
    */
   #expire(work: Work): void {
     const changes: RowChange[] = []
@@ -395,7 +395,8 @@ export class StateMachine {
 
   #commit(command: CommitCommand, work: Work): CommandResult {
     const { comparisons, ranges, operations } = command
-    // The sender did not know the keyspace's settings yet. Rows written here would never be read.
+    // Refuse a write to a leaderless or primary-replica keyspace, because rows written to this group would never be
+    // read. The sender routed it here because it did not know the keyspace's settings yet.
     if (!this.ownedRange.isPartition && operations.some(({ key }) => this.keyspaces.isStoredElsewhere(key))) {
       return {
         kind: 'invalid',

@@ -5,8 +5,8 @@ import type { OwnedKeyRange } from './owned-key-range.ts'
 import { space, viewOf } from './row.ts'
 
 /**
- * For each kind of row, which of the new partitions inherit it in a split: `each`, `none`, or only the one that owns
- * the user key found at the given byte offset of the row key.
+ * Which new partitions inherit each kind of row in a split: `each` or `none`. A number means that the row's key
+ * contains a user key at that byte offset, and only the partition that owns the user key inherits the row.
  */
 const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
   // The stored log time is not inherited, because it dates from the last flush, which differs between nodes.

@@ -22,8 +22,8 @@ export const BATCH_BYTES_MAX = 256 << 10
 const CHUNK_CHANGES_MAX = 512
 const CHUNKS_MAX = 32
 /**
- * Up to this many watched ranges created after a cached chunk was matched are matched against it one by one. With more,
- * the chunk is matched against all ranges again in one pass.
+ * A cached chunk's changes are grouped by watched range. If at most this many ranges were added since that grouping,
+ * the chunk is filtered separately for each new range. With more, it is regrouped for all ranges in one pass.
  */
 const LATE_RANGES_MAX = 8
 
@@ -122,7 +122,7 @@ export class FeedChunks {
       }
     }
     this.#readChanges += changes.length
-    // Copied, because a watcher's position is mutable.
+    // Copy the start position, because it may belong to a watcher, whose position changes.
     const { index, ordinal } = start
     const chunk = { start: { index, ordinal }, end, changes, batches: new Map(), rangeCount: 0, isUsed: true }
     this.#match(chunk)

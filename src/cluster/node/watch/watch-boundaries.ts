@@ -20,7 +20,7 @@ export const lastVisibleIndex = ({ stateMachine, appliedIndex }: WatchedGroup): 
 
 /**
  * Whether future changes of the watched keys happen outside this group: the partition was split, or a watched keyspace
- * became partitioned, leaderless or primary-backup. If `watcher` is given, this is true only once it has been sent all
+ * became partitioned, leaderless or primary-replica. If `watcher` is given, this is true only once it has been sent all
  * of this group's earlier changes.
  */
 export function changesElsewhere(
@@ -35,8 +35,8 @@ export function changesElsewhere(
 }
 
 /**
- * Whether this replica still receives changes. One that was moved away remembers its last leader, but never hears from
- * it again.
+ * Whether this replica still receives changes. Knowing a leader is not enough: a replica that was removed from its
+ * partition remembers the last leader, but never hears from it again.
  */
 export function isFollowing({ id, raft }: WatchedGroup): boolean {
   const isKept = id === 0 || raft.membership.voters.includes(raft.id)

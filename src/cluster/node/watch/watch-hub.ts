@@ -22,7 +22,7 @@ export interface WatchHubDependencies {
   readonly appliedIndex: () => LogIndex
   /** Whether further changes go to other groups: the partition was split, or a watched keyspace has moved. */
   readonly isOver: (watcher?: Watcher) => boolean
-  /** Whether changes arrive promptly: there is a leader, and its log has the entries that this node lacks. */
+  /** Whether this replica receives changes promptly: it knows a leader, and can catch up without a snapshot. */
   readonly isFollowing: () => boolean
   /** Asks the leader for the current end of the log. Yields undefined if there is no response. */
   readonly findEnd: (found: (end: FeedPosition | undefined) => void) => void
@@ -43,7 +43,7 @@ const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
 /** An idle watch is sent its position as a heartbeat after this many periodic checks (`SWEEP_INTERVAL_MS` apart). */
 const PROGRESS_SWEEPS = 4
-/** A watch that is past this node's applied log for this many periodic checks is verified with the leader. */
+/** After a watch is ahead of this node's log for this many periodic checks, the leader verifies its position. */
 const AHEAD_SWEEPS = 4
 const LEADERLESS_MS_MAX = 1_000
 const RETRY_AFTER_MS = 1_000
@@ -70,7 +70,7 @@ export class WatchHub {
   readonly #chunks = new FeedChunks(this.#ranges)
   /** New watchers, whose first batch is due. */
   #opened: Watcher[] = []
-  /** Whether the watcher furthest behind is served next. It alternates with the one that has waited longest. */
+  /** Whether to serve the furthest-behind watcher next. Turns alternate between it and the longest-waiting watcher. */
   #isSlowestNext = true
   #isFindingEnd = false
   /** Caught-up watchers have been sent everything up to this index. */
@@ -333,7 +333,7 @@ export class WatchHub {
   }
 
   #readChunk(watcher: Watcher, chunk: FeedChunk): void {
-    // The watcher's position may have been compacted after the chunk was read.
+    // Check again, because the feed may have discarded the watcher's next changes since the chunk was read.
     if (!this.#mustRead(watcher)) return
     const batch = this.#chunks.batchOf(chunk, watcher.range)
     const first = batch === undefined ? 0 : countUpTo(batch.changes, watcher)
@@ -385,7 +385,7 @@ export class WatchHub {
     watcher.outlet.changes(watcher.id, ++watcher.sequence, batch)
   }
 
-  /** Sends a heartbeat with the watcher's own position. The feed's end would make it skip unsent changes. */
+  /** Sends a heartbeat with the watcher's position, not the feed's end, so that the client skips no changes. */
   #sendProgress(watcher: Watcher): void {
     this.#send(watcher, new ChangeBatch(NONE, { index: watcher.index, ordinal: watcher.ordinal }))
   }
@@ -428,8 +428,8 @@ export class WatchHub {
   }
 
   /**
-   * Ends the watches whose keys have moved to other groups, after sending each its position. When the client reopens
-   * the watch here, it is refused if it has all of this group's changes, and otherwise receives those that it missed.
+   * Ends the watches whose keys have moved to other groups, after sending each watch its position. A client that
+   * reopens its watch here receives the changes that it missed, or is refused if it missed none.
    */
   #endFinished(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
@@ -443,8 +443,8 @@ export class WatchHub {
   }
 
   /**
-   * Asks the leader whether the watch positions that this node has not reached exist. If even the leader has not
-   * reached one, the cluster has lost data: directories were copied back, or machines rolled back.
+   * Asks the leader where its log ends, to validate watch positions that are ahead of this node. A position beyond
+   * that end means that the cluster has lost data: directories or machines were restored from older copies.
    */
   #requestLogEnd(): void {
     // Check only the watchers that exist now, because a later one may refer to an entry committed after the leader

@@ -30,7 +30,7 @@ export class WatchedRange {
   readonly number: number
   /** The watchers that have been sent every change of this range that the node has processed so far. */
   readonly caughtUp = new Set<Watcher>()
-  /** The number of its watchers, in any state. */
+  /** The number of watchers of this range, in any state. */
   size = 0
   /** The changes that the current iteration has found in this range. */
   pending: WireChange[] = []
@@ -61,7 +61,9 @@ export class Watcher {
   quietSweeps = 0
   /** The number of the hub's periodic checks during which this watcher's position was beyond the node's applied log. */
   aheadSweeps = 0
-  /** Whether it was sent the end position of a split partition. */
+  /**
+   * Whether the watcher has been sent its final position in this group, after its keys moved elsewhere (as in a split).
+   */
   knowsEnd = false
   /**
    * The position in the change feed up to which changes were sent. Not updated while the watcher is caught up, because

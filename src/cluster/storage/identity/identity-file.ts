@@ -25,7 +25,7 @@ export function readIdentity(
 export function writeIdentity(disk: Disk, bytes: Uint8Array, done: (error: Error | undefined) => void): void {
   disk.open(TEMPORARY, { create: true }, (openError, file) => {
     if (openError !== undefined) return done(openError)
-    // An earlier attempt may have left a longer file.
+    // Truncate first, because an earlier attempt may have left a longer temporary file.
     file.truncate(0, (truncateError) => {
       if (truncateError !== undefined) return done(truncateError)
       file.writeSynced(0, bytes, (writeError) => {

@@ -7,8 +7,8 @@ export interface Identity {
   readonly clusterId: string
   readonly nodeId: NodeId
   /**
-   * The clusters that its data came from, oldest first. Recovery from the loss of a majority gives the cluster a new
-   * ID.
+   * The earlier cluster IDs of this directory, oldest first. A cluster gets a new ID when it is recovered after losing
+   * its majority.
    */
   readonly formerClusterIds?: readonly string[] | undefined
 }
@@ -26,7 +26,7 @@ export interface Identity {
  * | 5 | protocol version 4 is in use |
  * | 6 | protocol version 5 is in use; the log and the tables may hold replicas of leaderless keyspaces |
  * | 7 | protocol version 6 is in use; the log and the tables may hold partitions |
- * | 8 | protocol version 7 is in use; there may be logs and tables of keyspaces with a primary |
+ * | 8 | protocol version 7 is in use; there may be logs and tables of primary-replica keyspaces |
  * | 9 | protocol version 8 is in use; a key may have several siblings from one node |
  * | 10 | protocol version 9 is in use; partitions may hold keys of leases |
  * | 11 | protocol version 10 is in use; the log and the change feed may hold claims |

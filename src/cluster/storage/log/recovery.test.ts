@@ -182,7 +182,7 @@ describe('recovery', () => {
     await disk.idle()
     const [, first] = batchesOf(disk, 1)
     const stolen = disk.bytes(path(1)).slice(first, first! + SECTOR_BYTES)
-    // Aligned so that it starts on a sector boundary.
+    // Embed the copied batch in a value, offset by the header sizes so that it lands on a sector boundary on disk.
     const head = 40 + 8
     const value = new Uint8Array(SECTOR_BYTES - head + SECTOR_BYTES)
     value.set(stolen, SECTOR_BYTES - head)
@@ -337,7 +337,8 @@ describe('recovery', () => {
     await write(disk, 26)
     const fork = disk.fork()
     const { append } = await open(fork)
-    // Releases segments that are still needed, which no correct program does.
+    // Simulate a bug: append a batch, then edit it on disk to mark segments as unneeded although they hold live
+    // entries.
     await append({ group: group(1), hardState: hardState(2, 1, 0) })
     await fork.idle()
     const { encodeReleased } = await import('./record-encoder.ts')

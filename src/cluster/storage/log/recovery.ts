@@ -256,8 +256,8 @@ class Recovery {
   }
 
   /**
-   * Bytes after the log's last valid batch were never acknowledged (@C, @H). They are zeroed, so that they cannot
-   * reappear.
+   * Zeroes the bytes after the log's last valid batch, so that a later recovery cannot replay them. They were never
+   * acknowledged (cases @C and @H in the table at the top of this file).
    */
   #cutTail(path: string, header: SegmentHeader, bytes: Uint8Array, end: number, file: DiskFile): void {
     this.#refuseLaterBatch(path, header, bytes, end)
@@ -276,7 +276,10 @@ class Recovery {
     }
   }
 
-  /** The last segment has a header but no first batch (@I), so the log ends in the previous segment. */
+  /**
+   * Discards a last segment that has a header but no valid first batch (case @I in the table at the top of this file).
+   * The log then ends in the previous segment.
+   */
   #dropTorn(header: SegmentHeader, bytes: Uint8Array, file: DiskFile): void {
     const { path, sequence } = this.#found.pop()!
     this.#refuseLaterBatch(path, header, bytes, SECTOR_BYTES)

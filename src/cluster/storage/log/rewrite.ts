@@ -6,7 +6,7 @@ import type { LiveRecords } from './live-records.ts'
 import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
 import { alignToSector, SECTOR_BYTES, segmentName } from './segment.ts'
 
-/** Bytes read at a time. Parsing more would block the event loop. */
+/** Bytes of a segment read at a time. Parsing a larger piece would block the event loop for too long. */
 const PIECE_BYTES = 512 << 10
 
 export type NeededEntries = Map<GroupId, Map<number, Entry>>

@@ -16,7 +16,9 @@ const SEGMENT_FORMAT = 1
 export interface LogOwner {
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Cluster IDs that existing segments may also carry; see `Identity`. Never written. */
+  /**
+   * Earlier IDs of this cluster, which are accepted in existing segments but never written to new ones; see `Identity`.
+   */
   readonly formerClusterIds?: readonly string[] | undefined
 }
 
@@ -27,7 +29,10 @@ export interface SegmentHeader {
   readonly sequence: number
   /** The sequence of the first batch: one more than the last batch of the segment before. */
   readonly firstBatch: number
-  /** Random for each segment and repeated in its batches, so that a client's value cannot be mistaken for a batch. */
+  /**
+   * A random number that every batch header in this segment repeats, so that recovery cannot mistake bytes in a
+   * client's value for a batch.
+   */
   readonly salt: number
 }
 

@@ -21,7 +21,7 @@ export interface SegmentedLogOptions {
   readonly clock: Clock
   readonly random: Random
   readonly abort: (reason: Error) => void
-  /** `Runtime.soon`, so that the appends caused by a burst of messages share one write. */
+  /** Defers a write until pending input is handled (`Runtime.soon`), so that a burst of appends shares one write. */
   readonly soon: (run: () => void) => void
   readonly directory: string
   readonly owner: LogOwner
@@ -175,7 +175,10 @@ export class SegmentedLog implements Log {
     })
   }
 
-  /** A batch larger than a segment gets its own segment, which grows beyond its preallocated size. */
+  /**
+   * Whether a batch fits in the active segment. A batch larger than a whole segment gets its own segment, which grows
+   * beyond its preallocated size.
+   */
   #fits(bodyBytes: number): boolean {
     if (this.#active === undefined) return false
     const capacity = Math.max(this.#active.file.sizeBytes, this.#options.segmentBytes)

@@ -6,7 +6,7 @@ export interface SpareSegment {
   readonly file: DiskFile
 }
 
-/** Bytes written at a time. A larger sync would delay the log's own syncs by milliseconds. */
+/** Bytes of zeros written at a time. Syncing a larger piece would delay the log's own syncs by milliseconds. */
 const PIECE_BYTES = 1 << 20
 
 /**

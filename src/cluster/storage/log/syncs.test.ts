@@ -6,8 +6,8 @@ import { entries, entry, group, hardState, openTestLog, place, type TestLog } fr
 import { MemoryDisk, type SyncRequest } from '../testing/memory-disk.ts'
 
 /**
- * Omits one sync at a time, on a disk that loses unsynced data. Each test names the sync, checks that nothing is lost
- * with it, and that acknowledged data is lost without it.
+ * These tests show that each sync is necessary, on a disk that loses unsynced data. Each test checks that nothing is
+ * lost when the named sync runs, and that acknowledged data is lost when that sync is omitted.
  */
 const SEGMENT = 8192
 const open = (disk: MemoryDisk): Promise<TestLog> => openTestLog(disk, { segmentBytes: SEGMENT })
@@ -67,7 +67,8 @@ describe('without this sync something acknowledged is lost', () => {
         disk.losePower()
         return isWhole(disk, 1)
       },
-      // The sync of the next segment's name soon covers the first one too, but too late.
+      // Skip only the first directory sync. The sync for the next segment would also persist the first segment's name,
+      // but comes too late for this append.
       (() => {
         let isFirst = true
         return ({ kind, path }) => kind === 'directory' && path === 'log' && isFirst && !(isFirst = false)
@@ -98,7 +99,7 @@ describe('without this sync something acknowledged is lost', () => {
         const writer = await open(disk)
         await writer.append(first)
         await disk.idle()
-        // Written, killed before the sync.
+        // Simulate a process that is killed after writing an entry but before syncing it.
         disk.skipSync = () => true
         await writer.append({ group: group(1), entries: [entry(2)] })
         disk.killProcess()
@@ -146,7 +147,7 @@ describe('without this sync something acknowledged is lost', () => {
         await disk.idle()
         const removed = disk.paths().every((path) => !path.endsWith('01.log'))
         expect(removed).toBe(true)
-        // The removals reach the disk without an explicit sync.
+        // Simulate the file system persisting the segment deletions on its own, without a sync by the log.
         await new Promise<void>((resolve) => {
           disk.skipSync = () => false
           disk.syncDirectory('log', () => resolve())
@@ -283,7 +284,8 @@ test('one idle group and a dead follower do not make the log grow without bound'
   }
   await disk.idle()
   const liveBytes = (5 + 100 + 61 * 5) * (SIZE + 16)
-  // Twice the live data, four segments of slack, and what is appended while old segments are rewritten.
+  // The size bound allows twice the live data, four segments of slack, and six segments for appends made while old
+  // segments are rewritten.
   const bound = 2 * liveBytes + (4 + 6) * segmentBytes
   expect(written).toBeGreaterThan(8 * bound)
   expect(sizeMax).toBeLessThan(bound)

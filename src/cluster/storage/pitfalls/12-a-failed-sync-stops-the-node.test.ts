@@ -10,7 +10,7 @@ test('after a synced write that failed it is not tried again, nothing is acknowl
   const { log, aborted } = await openTestLog(disk)
   await disk.idle()
   let writes = 0
-  // One failure, after which calls succeed again, as with a kernel that has dropped the pages it could not write.
+  // Fail only the first write. A kernel behaves like this when it drops the pages that it could not write.
   disk.refuse = (action) => (action === 'write' && ++writes === 1 ? 'failed' : undefined)
   let acknowledged = 0
   log.append({ group: group(1), entries: entries(1, 1) }, () => acknowledged++)

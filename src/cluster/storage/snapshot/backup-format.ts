@@ -8,7 +8,7 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * | what | bytes |
  * | --- | --- |
  * | magic | 12, `dure backup` and a line feed |
- * | format | 4, big endian: 1; 2 with partitions; 3 with quorum or primary keyspaces, or with missing data |
+ * | format | 4, big endian: 1; 2 with partitions; 3 with quorum or primary-replica keyspaces, or with missing data |
  * | records | a header, any number of chunks, a trailer; nothing after it |
  *
  * A record is its kind (1), the length of its payload (4), a CRC-32 (4), the payload. The CRC-32 covers kind, length
@@ -23,15 +23,18 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * A backup holds every row of the table, from all its spaces; the restore selects among them.
  *
  * Rows of partitions follow those of the system group (`partition-rows.ts`), and the header records the position of each
- * partition. The groups of primary keyspaces follow in the same way, and the merged replicas of all quorum keyspaces
+ * partition. The groups of primary-replica keyspaces follow in the same way, and the merged replicas of all quorum keyspaces
  * come last, under the group id 0xffffffff.
  */
 export const BACKUP_FORMAT = 1
-/** The format number of a backup with partitions. Older releases reject it, instead of restoring it without them. */
+/**
+ * The format number of a backup with partitions. Older releases reject this format, so they cannot silently omit the
+ * partitions from a restore.
+ */
 export const PARTITIONS_FORMAT = 2
 /**
- * The format number of a backup with quorum or primary keyspaces, or with missing data. Older releases reject it,
- * instead of restoring it without those keyspaces or without reporting what is missing.
+ * The format number of a backup with quorum or primary-replica keyspaces, or with missing data. Older releases reject
+ * it, instead of restoring it without those keyspaces or without reporting what is missing.
  */
 export const KEYSPACES_FORMAT = 3
 
@@ -50,7 +53,7 @@ export const TRAILER_RECORD = 3
 
 export interface BackupHeader {
   readonly clusterId: string
-  /** The node that wrote it. */
+  /** The node that wrote the backup. */
   readonly nodeId: NodeId
   /** The backup contains everything up to this log index, and nothing after it. */
   readonly index: LogIndex
@@ -58,13 +61,13 @@ export interface BackupHeader {
   readonly membership: Membership
   /** The cluster's replicated clock (log time) at the backup's log index. Leases and TTLs expire by this clock. */
   readonly logTimeMs: number
-  /** The version of Dure that wrote it. */
+  /** The version of Dure that wrote the backup. */
   readonly version: string
   /** The creation time, by the node's wall clock. */
   readonly createdAtMs: number
   /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]
-  /** The keyspaces outside the system group and its partitions. Present exactly in format 3. */
+  /** The quorum and primary-replica keyspaces. Present if and only if the backup has format 3. */
   readonly keyspaces?: {
     readonly quorum: readonly KeyspaceHeader[]
     readonly primary: readonly (KeyspaceHeader & PartitionHeader)[]
@@ -73,7 +76,7 @@ export interface BackupHeader {
 
 export interface KeyspaceHeader {
   readonly name: string
-  /** The number of replicas in its settings. */
+  /** The keyspace's configured number of replicas. */
   readonly copies: number
 }
 

@@ -37,7 +37,7 @@ export class BackupReader {
   readonly #source: string
   readonly #digest: Digest
   #pending: Uint8Array = new Uint8Array(0)
-  /** Bytes received after `#pending`. They are concatenated once the record that starts there is complete. */
+  /** Input buffers that follow `#pending`. They are concatenated only once the whole current record has arrived. */
   #received: Uint8Array[] = []
   #partBytes = 0
   #wantedBytes = PREAMBLE_BYTES

@@ -208,7 +208,7 @@ describe.each([
         table.commit([put('prepared', String(table.position.index))], table.position)
       }),
     )
-    // Applied after the flush was requested, but before it started.
+    // This commit is applied after the flush was requested, but before the flush starts.
     table.commit([put('late', 'x')], at(1))
     const durable = await flushed
     expect(seen).toEqual([durable.index])
@@ -221,7 +221,8 @@ describe.each([
   test('tables that flush at the same time keep their rows and positions apart', async () => {
     const tables = await machine().start()
     const [large, small] = [tables.open(group, membership), tables.open(groupId(2), membership)]
-    // Several pieces, so that the small table's flush finishes in between.
+    // Write enough data that the large table's flush takes several steps, and the small table's flush finishes
+    // meanwhile.
     for (let i = 0; i < 40; i++) large.commit([put(`row ${i}`, 'x'.repeat(32 << 10))], at(i + 1))
     small.commit([put('other', 'y')], at(1))
     const ofLarge = flush(large)
@@ -458,7 +459,7 @@ describe.each([
         machines.splice(machines.indexOf(host), 1)
         await host.destroy()
       }),
-      // Each start of a machine on LMDB starts a thread.
+      // Use fewer runs on LMDB, where every restart has to start a writer thread.
       make === memoryMachine ? { numRuns: 200 } : { numRuns: 8, endOnFailure: true },
     )
   })
@@ -470,7 +471,7 @@ describe.each([
 
   async function playAgainstModel(host: Machine, commands: readonly Command[]): Promise<void> {
     let table = (await host.start()).open(group, membership)
-    /** The rows at each index that a flush may leave. */
+    /** The expected rows at each log index. After a crash, the table must match the index that was last flushed. */
     const history = new Map<number, Map<string, Row>>([[0, new Map()]])
     let views: { view: FrozenTable; model: Map<string, Row> }[] = []
     let index = 0

@@ -8,7 +8,7 @@ export interface TablePosition {
   readonly membership: Membership
 }
 
-/** `value` undefined removes the row. */
+/** A put or delete of one row. An undefined `value` deletes the row. */
 export interface RowChange {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined

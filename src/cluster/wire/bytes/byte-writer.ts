@@ -148,7 +148,9 @@ export class ByteWriter {
     return true
   }
 
-  /** A new slab with room for `needed` more bytes; only the current message moves. */
+  /**
+   * Allocates a new buffer (slab) with room for `needed` more bytes, and copies only the unfinished message into it.
+   */
   #grow(needed: number): void {
     const used = this.#end - this.#start
     this.#slabBytes = Math.min(2 * this.#slabBytes, SLAB_BYTES_MAX)

@@ -5,7 +5,7 @@ import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
 import type { ClaimCommand, SelectedCount } from './command.ts'
 
-/** The longest varint. */
+/** The maximum size of a varint. */
 const NUMBER_BYTES_MAX = 8
 /**
  * An upper bound on the encoded size of one length prefix (of a key, range bound, label or marker) plus one flag byte.

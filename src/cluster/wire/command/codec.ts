@@ -249,7 +249,7 @@ function readCommit(reader: ByteReader, logTimeMs: number, hasRanges: boolean): 
  * alive.
  */
 function sizeBytesMax(command: Command): number {
-  // `varint` requires eight free bytes before it writes.
+  // Add spare bytes, because `ByteWriter.varint` requires eight free bytes even to write a small number.
   const slackBytes = 8
   let size = LOG_TIME_OFFSET + LOG_TIME_BYTES + slackBytes
   switch (command.kind) {

@@ -30,8 +30,8 @@ export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append
  */
 interface Timed {
   /**
-   * The leader's log clock when it proposed, written into the encoded command in place by `stampLogTime`. The state
-   * machine takes the largest it has seen, so log time never goes back.
+   * The log time (the replicated clock) at which the leader proposed this command. `stampLogTime` writes it into the
+   * encoded command in place. The state machine keeps the largest value it has seen, so log time never goes back.
    */
   readonly logTimeMs: number
 }
@@ -173,7 +173,10 @@ interface CommandValue {
   readonly lease?: LeaseId
 }
 
-/** The result of applying a command. Sessions store it for retries, so only `claimed`, which is never stored, holds values. */
+/**
+ * The result of applying a command. Sessions store results for retries, so results contain no row values. The exception
+ * is `claimed`, which is never stored.
+ */
 export type CommandResult =
   | { readonly kind: 'session-opened'; readonly session: SessionId }
   | {
@@ -217,7 +220,10 @@ export type CommandResult =
    * returned for a claim command that the client must emulate with a range read and a commit.
    */
   | { readonly kind: 'elsewhere'; readonly message: string }
-  /** The result of a leader-only command. Users see no change except in log time. */
+  /**
+   * The result of a housekeeping command that only the leader proposes. Its only effect for users is to advance log
+   * time (the replicated clock).
+   */
   | { readonly kind: 'time-advanced' }
   /** Malformed bytes of a known kind of command. Nothing was done. */
   | { readonly kind: 'invalid'; readonly message: string }

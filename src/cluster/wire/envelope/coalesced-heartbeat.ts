@@ -3,14 +3,19 @@ import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
 import { COALESCED_HEARTBEAT, COALESCED_HEARTBEAT_RESPONSE } from './format.ts'
 
-/** A partition whose leader sends no heartbeats, and where its log ends. */
+/**
+ * An idle (quiescent) partition, whose leader has stopped its Raft heartbeats, and the position at which its log ends.
+ */
 export interface QuiescentGroup {
   readonly group: GroupId
   readonly term: Term
   readonly index: LogIndex
 }
 
-/** Replaces the heartbeats of all quiescent partitions between two nodes. Since protocol version 9. */
+/**
+ * One heartbeat between two nodes that stands in for the Raft heartbeats of all their idle (quiescent) partitions.
+ * Since protocol version 9.
+ */
 export type CoalescedHeartbeatEnvelope =
   /**
    * One heartbeat for all idle (quiescent) partitions. `list` is an ID for the current set of those partitions.

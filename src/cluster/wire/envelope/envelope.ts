@@ -84,9 +84,9 @@ export interface WriteRequirements {
 
 export type Request =
   /**
-   * An encoded `Command`, appended to the log unchanged except for its log time. `acknowledge` is the number
-   * of nodes that must have it on disk before the response, in a primary or leaderless keyspace (since
-   * protocol version 7).
+   * An encoded `Command`, appended to the log unchanged except for its log time. `acknowledge` is the number of nodes
+   * that must have it on disk before the response, in a primary-replica or leaderless keyspace (since protocol version
+   * 7).
    */
   | {
       readonly kind: 'command'
@@ -202,7 +202,7 @@ export interface BackupRequest {
   readonly action: 'open' | 'next' | 'keep' | 'close'
   /**
    * The snapshot ID. With `open` it selects the mode instead: 0 for a snapshot with all acknowledged writes, or 1 for
-   * whatever this replica of a primary keyspace has applied, without confirmation from the leader.
+   * whatever this replica of a primary-replica keyspace has applied, without confirmation from the leader.
    */
   readonly snapshot: number
 }

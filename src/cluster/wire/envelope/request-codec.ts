@@ -32,7 +32,7 @@ const OWN = 8
 const TRUNCATES = 16
 const LAST_PAGE = 32
 const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE
-/** The index is the wire code, so the order must never change. */
+/** Each item's array index is its code on the wire, so the order must never change. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
 const REPLICA_ACTIONS = [
   'write',

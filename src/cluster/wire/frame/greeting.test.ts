@@ -72,7 +72,7 @@ describe('a greeting', () => {
       fc.property(greeting, fc.nat(), (sent, cut) => {
         const bytes = encodeGreeting(sent)
         const end = cut % bytes.length
-        // The bytes before the token are a complete greeting of older releases.
+        // Skip a cut right before the token. Older releases send no token, so those bytes are a valid greeting.
         fc.pre(sent.kind === 'refusal' || end !== 14 + utf8(sent.clusterId).length)
         expect(decodeGreeting(bytes.subarray(0, end))).toBeInstanceOf(DureError)
       }),

@@ -49,7 +49,10 @@ export interface AdminOptions<Request> {
 
 const NAMES = ['authorize', 'readOnly', 'onAudit', 'origins']
 
-/** Throws `invalid`. A misspelled option is refused, because `readonly` would otherwise leave changes enabled. */
+/**
+ * Validates the options of `adminApp`, and throws `invalid`. Unknown options are refused, because a typo such as
+ * `readonly` for `readOnly` would otherwise leave changes enabled.
+ */
 export function checkAdminOptions<Request>(options: AdminOptions<Request>): void {
   const refuse = (message: string): never => {
     throw new DureError('invalid', `adminApp ${message}`)

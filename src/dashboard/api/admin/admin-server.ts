@@ -22,7 +22,7 @@ import type { AdminHandler, AdminRequest } from './admin-request.ts'
 /** The state of one request. */
 interface Exchange<Native> {
   readonly native: Native
-  /** The part of a node's request that the key routes read. */
+  /** A stand-in for the raw HTTP request of a Dure node. The key-value routes read only its `url`. */
   readonly incoming: { readonly url: string }
   thrownByAuthorize?: { readonly error: unknown }
 }
@@ -99,7 +99,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
   const guardPage = guard(() => ({ id: 'getPage', access: 'view', params: {} }))
   application.get('/', guardPage, (c) => {
     c.header('content-security-policy', pagePolicy)
-    // With `no-referrer`, browsers may send `Origin: null`, which the check above refuses.
+    // Avoid `no-referrer`. With it, browsers may send `Origin: null`, which the cross-site request check refuses.
     c.header('referrer-policy', 'same-origin')
     return c.html(pageHtml('', languageOf(c.req.header('accept-language') ?? '')))
   })
@@ -146,8 +146,8 @@ function namesUser(decision: unknown): decision is { readonly user: string } {
  */
 const FRAMING_HEADERS = ['content-length', 'transfer-encoding']
 /**
- * The `Request` constructor rejects these methods, so they are replaced with PATCH. No route handles any of them or
- * PATCH, so the response is the same.
+ * HTTP methods that the `Request` constructor rejects. They are replaced with PATCH, which gets the same response,
+ * because no route handles PATCH either.
  */
 const UNSUPPORTED_METHODS = ['CONNECT', 'TRACE', 'TRACK']
 

@@ -189,7 +189,7 @@ function DeadLetters({ of }: { readonly of: string }) {
   )
 }
 
-/** The largest valid `Date`. A later due time means never. */
+/** The largest timestamp that a `Date` can hold. A schedule with a later due time never runs. */
 const NEVER_MS = 8.64e15
 
 export function Schedules() {

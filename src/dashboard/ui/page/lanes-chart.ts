@@ -127,12 +127,13 @@ function drawVerdicts(surface: Surface, verdicts: readonly VerdictRecord[], top:
   context.save()
   surface.clipToTime(context)
   context.font = `600 10px ${SANS}`
-  // Newest first, so that a label can be omitted if it would reach the next bar.
+  // The x coordinate of the next bar to the right. Bars are drawn newest first, so that a label can be omitted if it
+  // would overlap that bar.
   let next = surface.right
   for (const { fromMs, toMs, what, verdict } of verdicts) {
     const x = surface.xOf(fromMs)
     const end = Math.max(x + 3, surface.xOf(toMs))
-    // Skip by end time, because a long test that started earlier may still be visible.
+    // Skip a bar only if it ends before the visible range. A long test can start before the range and still be visible.
     if (end < surface.left) continue
     context.fillStyle = palette()[verdictColors[verdict]]
     context.fillRect(x, top, end - x, BAR_HEIGHT)

@@ -18,7 +18,10 @@ interface ListProps<Kind extends ContentsKind> {
 /** Marks a column as numeric, by prefixing its title with a space. */
 export const asNumber = (title: string): string => ` ${title}`
 
-/** On a phone each row is a card, and the style sheet prints the column title above each cell. */
+/**
+ * Exposes the column titles as CSS variables. On a phone each row is a card, and the style sheet prints the title above
+ * each cell.
+ */
 const titlesOf = (columns: readonly string[]): Record<string, string> =>
   Object.fromEntries(columns.map((title, i) => [`--title-${i + 1}`, JSON.stringify(title.trim())]))
 
@@ -82,6 +85,6 @@ export function List<Kind extends ContentsKind>({
   )
 }
 
-/** A note above details that have no history, and so always show the present. */
+/** While a past time is selected, tells the user that the details below have no history and show the current state. */
 export const PresentNote = () =>
   selectedAt.value !== undefined && <p class="quiet">{messages.value.contents.isNow}</p>

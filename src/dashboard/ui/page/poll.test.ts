@@ -6,7 +6,7 @@ const [QUIET_MS, BUSY_MS, ANSWER_MS] = [15_000, 1_000, 300]
 let asked: number[]
 let tabs: Poll<string>[]
 
-/** Ten tabs of one browser that have had their response for a while. The last one requested it. */
+/** Sets up ten browser tabs that all received the same poll response a while ago. The last tab made the request. */
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   const channels: Channel[] = []

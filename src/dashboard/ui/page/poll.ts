@@ -88,7 +88,7 @@ export function poll<Result>({
     pollNow,
     shortenPause(ms) {
       if (pause.ms <= 3 * ms) return
-      // All tabs are notified at once, so add jitter to let only one of them poll.
+      // All browser tabs shorten their wait at the same moment, so add jitter to let only one of them poll.
       const laterMs = isStandingBy ? PRECEDENCE_MS * (1 + Math.random()) : 0
       askIn(Math.max(0, pause.fromAt + ms - performance.now()) + laterMs)
     },

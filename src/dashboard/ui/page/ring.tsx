@@ -51,7 +51,7 @@ export function Ring() {
   const apart = split === undefined ? [] : split.split('|')[0]!.split(',').map(Number)
 
   return (
-    // For accessibility, the buttons of the table can partition the network too.
+    // Dragging needs a pointer, so the page also has buttons that partition the network, for accessibility.
     <svg
       class={`ring ${mayAct.value ? 'may-cut' : ''}`}
       viewBox={`0 0 ${SIZE.x} ${SIZE.y}`}

@@ -32,8 +32,8 @@ interface StateUpdate {
 }
 
 /**
- * One tab streams the updates for all tabs. A tab that stops receiving them polls, and then opens the stream if no
- * other tab has it.
+ * Keeps the dashboard's state up to date. One browser tab streams the server's updates and shares them with the other
+ * tabs. A tab that stops receiving updates polls the server, and then opens the stream unless another tab has it open.
  */
 export function listenToServer(): void {
   statePoll = poll<StateUpdate>({

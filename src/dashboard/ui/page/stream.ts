@@ -4,12 +4,12 @@ import { EventSplitter } from '../view/event-splitter.ts'
 const SILENCE_MS = 4_000
 
 /**
- * Reads the events at a URL, unless another tab of this browser is already reading a stream. It stops when `take`
- * returns false, when the tab is hidden, or when the stream fails or goes silent. The caller learns the reason from
- * an ordinary request.
+ * Reads the event stream at a URL, unless another tab of this browser is already reading a stream. Reading stops when
+ * `take` returns false, when the tab is hidden, or when the stream fails or goes silent. Failures are not reported
+ * here; the caller discovers them with its next ordinary request.
  */
 export function readSoleStream<Event>(url: string, take: (event: Event) => boolean): void {
-  // The Web Locks API is missing on pages served from another machine without TLS.
+  // Skip streaming if the Web Locks API is missing, as it is on pages served from another machine without TLS.
   void navigator.locks
     ?.request('stream', { ifAvailable: true }, (lock) => lock && !document.hidden && read(url, take))
     .catch(() => undefined)

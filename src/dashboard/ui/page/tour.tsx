@@ -74,7 +74,7 @@ interface Answer {
 function Step({ at }: { readonly at: number }) {
   const [before, setBefore] = useState<TourFacts | undefined>(undefined)
   const [answers, setAnswers] = useState<readonly Answer[]>([])
-  // A snapshot from when the step completed, so that later events do not change its text.
+  // The cluster's state when this tour step completed, kept so that later events do not change the step's text.
   const [end, setEnd] = useState<TourFacts | undefined>(undefined)
   const messages = tourMessages[language.value]
   const facts = factsOf(before?.leader)

@@ -18,7 +18,7 @@ export interface PolledContents<Kind extends ContentsKind> {
   readonly hasMore: boolean
   readonly error: string | undefined
   readonly more: () => void
-  /** When the leader read the list. Undefined for a live list. */
+  /** For a list from a past time, when the cluster's leader recorded it. Undefined for a live list. */
   readonly readAtMs?: number | undefined
   /**
    * True if a past time is selected but this list (dead letters or saga steps) was not recorded for it, so its current
@@ -55,7 +55,7 @@ export function useContents<Kind extends ContentsKind>(
       const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
       if (past.list !== null || name === undefined) return past
     }
-    // After a change, bypass the server's cache, which may predate it.
+    // After the user makes a change, bypass the server's cache, which may still hold the old list.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
     return { pages: await readPages({ kind, name, to, count, isFresh, onAge }) }

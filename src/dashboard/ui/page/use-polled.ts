@@ -23,7 +23,10 @@ const QUIET_PAUSE_MS = 15_000
 export interface Polled<Result> {
   readonly found: Result | undefined
   readonly error: string | undefined
-  /** The query that `found` or `error` belongs to. It keeps its value until the response to a new query arrives. */
+  /**
+   * The query that produced `found` or `error`. After the query changes, this field names the old query until the new
+   * response arrives.
+   */
   readonly question?: string
 }
 
@@ -42,7 +45,7 @@ export function usePolled<Result>(
   { intervalMs = INTERVAL_MS, revision, isInLog = false }: PolledOptions = {},
 ): Polled<Result> {
   const [state, setState] = useState<Polled<Result>>({ found: undefined, error: undefined })
-  // `useEffect` would delay the request until the next frame is painted.
+  // Use a layout effect, because `useEffect` would delay the first request until the next frame is painted.
   useLayoutEffect(() => {
     let busyMs = intervalMs
     let hasFailed = false

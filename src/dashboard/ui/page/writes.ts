@@ -26,8 +26,8 @@ effect(() => {
 })
 
 /**
- * Whether the cluster has had no writes since a response that is `ageMs` old was read. Always false on PostgreSQL or
- * etcd, where the dashboard cannot observe writes.
+ * Whether a response that is `ageMs` old is still current, because the cluster has had no writes since. Always false on
+ * PostgreSQL or etcd, where the dashboard cannot observe writes.
  */
 export const isLogQuiet = (ageMs: number): boolean =>
   hasNodes.value && lostSince.value === undefined && performance.now() - ageMs - changedAt > QUIET_AFTER_MS

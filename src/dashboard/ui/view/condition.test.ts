@@ -207,7 +207,8 @@ test('news are added once, and what a moment began in is kept', () => {
   expect(later[0]!.states.map(({ at_ms }) => at_ms)).toEqual([500, 2 * KEPT_MS - 1_000])
   expect(momentOf(later[0]!, 1.5 * KEPT_MS).state?.at_ms).toBe(500)
 
-  // A user views the first second for hours. It is kept, without accumulating everything after it.
+  // A user keeps viewing the timeline's first second for hours. That second's data must be kept, while later data is
+  // still pruned.
   let days = first
   for (let ms = 2_000; ms < 20 * KEPT_MS; ms += 60_000) {
     days = applyState(days, news(ms, ms), { from: 0, to: 1_000 })

@@ -13,7 +13,7 @@ import type { TimeRange } from '../common/scale.ts'
 
 /** How long history is kept. It equals the retention of a node's timeline. */
 export const KEPT_MS = 15 * 60_000
-/** How long a second's statistics remain valid if no newer ones arrive. */
+/** How long a node's per-second statistics sample remains valid if no newer sample arrives. */
 const STATISTICS_HOLD_MS = 3_000
 
 export interface NodeHistory {
@@ -92,8 +92,8 @@ function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number)
 }
 
 /**
- * The lag of a node: the number of entries that some node had committed, and this node had not applied, when it
- * reported. Nodes report at different offsets within a second, so later commits do not count as lag.
+ * Returns a node's replication lag: how far its applied index was behind the highest commit index reported by the time
+ * of its sample. Later reports are ignored, because nodes take their samples at different moments within a second.
  */
 export function entriesBehind(
   histories: readonly NodeHistory[],

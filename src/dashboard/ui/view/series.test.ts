@@ -4,7 +4,9 @@ import { blockSeries, clockMarks, secondSeries, troubledTimes, valueAt, windowFo
 
 const SECOND = { failed: 0, p50_ms: 1, p99_ms: 2 }
 
-/** Reports `offset` after each full second, with ten entries committed per second. */
+/**
+ * Builds the history of a node that reports `offset` ms after each full second, with ten entries committed per second.
+ */
 function history(node: number, offset: number, lag = 0): NodeHistory {
   return {
     node,

@@ -10,8 +10,8 @@ export interface Series {
 }
 
 /**
- * Charts end at the last second that all nodes have reported, but ignore a node that has reported nothing for this
- * long.
+ * A node that has reported nothing for this long no longer holds back the charts, which otherwise end at the last
+ * second that all nodes have reported.
  */
 const LATE_MS = 5_000
 
@@ -37,7 +37,7 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
     .filter((ms) => to - ms < LATE_MS)
   const end = Math.min(to, ...reported)
   const known = Math.min(end, ...histories.flatMap(({ seconds }) => seconds[0]?.at_ms ?? []))
-  // Include one more second, so that the line starts at the edge.
+  // Start one second before the visible range, so that the line reaches the chart's left edge.
   const first = Math.max(known, from - 1_000)
   const all: Second[] = []
   const at: number[] = []
@@ -108,7 +108,7 @@ export function windowFor(histories: readonly NodeHistory[], nowMs: number): num
 
 const stepsMs = [5, 10, 15, 30, 60, 120, 300].map((seconds) => seconds * 1_000)
 
-/** Round clock times for axis labels. It returns no more than about `most` of them. */
+/** Returns up to about `most` timestamps for axis labels, at round times such as full minutes. */
 export function clockMarks(fromMs: number, toMs: number, most: number): number[] {
   const stepMs = stepsMs.find((step) => (toMs - fromMs) / step <= most) ?? stepsMs.at(-1)!
   const first = Math.ceil(fromMs / stepMs) * stepMs

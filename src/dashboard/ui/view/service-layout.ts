@@ -3,7 +3,7 @@ import type { CallsJson } from '../../../server/traces/traces-json.ts'
 type Calls = readonly Pick<CallsJson, 'from' | 'to'>[]
 
 export interface GridPosition {
-  /** Callers are to the left of the services that they call. */
+  /** The service's column in the graph. Callers are to the left of the services that they call. */
   readonly column: number
   readonly row: number
 }

@@ -1,7 +1,7 @@
 import type { KeyspaceInventory, MissingData } from './node-inventory.ts'
 import type { GroupContent } from './stopped-group.ts'
 
-/** A keyspace that is known to lack data after a recovery from a certain node. */
+/** A keyspace that is known to lack data if the cluster is recovered from a given surviving node. */
 export interface IncompleteKeyspace extends MissingData, Pick<KeyspaceInventory, 'name' | 'kind'> {}
 
 export interface NodeInventory extends Pick<GroupContent, 'lastTerm' | 'lastIndex'> {
@@ -17,8 +17,9 @@ export interface NodeInventory extends Pick<GroupContent, 'lastTerm' | 'lastInde
 const LAG_ENTRIES_MAX = 100
 
 /**
- * The keyspaces that a recovery from `node` leaves incomplete or empty. A replica cannot detect its own lag, so lagging
- * ones are found only by comparison with `others`, the other stopped nodes that can be read.
+ * Lists the keyspaces that would be incomplete or empty if the cluster were recovered from `node`. A replica cannot
+ * detect its own lag, so lagging replicas are found only by comparing `node` with the other readable stopped nodes
+ * (`others`).
  */
 export function incompleteKeyspaces(
   node: NodeInventory,

@@ -13,17 +13,19 @@ import type { Recovered } from './recover.ts'
 import { StoppedGroup } from './stopped-group.ts'
 import { rowSources } from './surviving-partitions.ts'
 
-/** What one node holds of a keyspace that is not stored in the cluster's main log. */
+/**
+ * Describes how much of a keyspace one node holds. Used for keyspaces stored outside the system group (Raft group 0).
+ */
 export interface KeyspaceInventory {
   readonly name: string
   readonly kind: 'split' | 'primary' | 'quorum' | 'counter' | 'set'
-  /** The fraction, from 0 to 1, of the partitions or of the ring for which the node has a replica that was being kept up to date. */
+  /** The fraction (0 to 1) of the keyspace's partitions or hash ring that this node was actively replicating. */
   readonly share: number
   /** Describes the data of the keyspace that this node lacks. Absent if `share` is 1. */
   readonly missing?: MissingData
   /**
-   * For determining which of two replicas is behind: the log index of the last write by group ID, or for a leaderless
-   * keyspace the number of `keys`, including tombstones.
+   * Numbers that are compared between nodes to find a lagging replica. Maps each group ID to the log index of the
+   * group's last write. A leaderless keyspace has the entry `keys` instead: its key count, including tombstones.
    */
   readonly progress: Readonly<Record<string, number>>
 }
@@ -40,7 +42,7 @@ export interface Inventory {
   /** The partitions whose data this node has, and that it will serve alone after the recovery. */
   readonly partitions: StoppedGroup[]
   /**
-   * All primary-backup keyspaces, which this node will serve alone after the recovery. The group is empty if the node
+   * All primary-replica keyspaces, which this node will serve alone after the recovery. The group is empty if the node
    * had no replica.
    */
   readonly primaries: {

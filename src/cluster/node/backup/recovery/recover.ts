@@ -26,11 +26,11 @@ export interface Recovered {
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   /** The table of a group that is not hosted yet. */
   readonly tableOf: (group: GroupId) => Table
-  /** Whether log or table hold anything of a group. */
+  /** Whether this node's log or tables hold any data of the group. */
   readonly isKnown: (group: GroupId) => boolean
 }
 
-/** The rows of leaderless keyspaces: the table, and the log entries after it. */
+/** The recovered data of leaderless keyspaces: their table, and the log entries not yet flushed to that table. */
 export interface RecoveredQuorumReplicas {
   readonly table: Table
   readonly log: RecoveredGroup

@@ -16,7 +16,7 @@ const membership = {
 const place = (index: number, inTerm: number) => ({ index: logIndex(index), term: term(inTerm) })
 const table = (index: number, inTerm: number): TablePosition => ({ ...place(index, inTerm), membership })
 
-/** A log that begins after `base` and holds an entry for each of `terms`. */
+/** Builds a log that starts after `base` (an index and a term), with one entry for each element of `terms`. */
 function log(base: readonly [number, number], terms: readonly number[], hardTerm = 9): RecoveredGroup {
   return {
     group: groupId(0),

@@ -33,7 +33,10 @@ export class StoppedGroup {
   readonly stateMachine: StateMachine
   readonly #found: RecoveredState
 
-  /** `ownedRange` is required for every group but the first. Throws `corrupt` and `data-directory`, as applying entries does. */
+  /**
+   * `ownedRange` is required for every group except the system group. The constructor applies the log's entries, so it
+   * can throw `corrupt` or `data-directory`.
+   */
   constructor(found: RecoveredState, ownedRange?: OwnedKeyRange) {
     const { table, state } = found
     const { stateMachine: shared = stateMachineBounds } = storageDefaults
@@ -73,7 +76,7 @@ export class StoppedGroup {
 
   /**
    * Durably makes `self` the group's only voter, in a new term. The log restarts far beyond both its last index and
-   * `indexMin`, because versions are log indexes, and those of lost writes must not be issued again.
+   * `indexMin`. Key versions are log indexes, so this gap keeps the versions of lost writes from being issued again.
    */
   becomeOnlyVoter(log: Log, self: NodeId, indexMin: number, done: () => void): void {
     const { stateMachine, content } = this

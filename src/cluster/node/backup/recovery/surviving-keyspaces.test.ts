@@ -149,7 +149,10 @@ test('a keyspace whose placement came with a backup of another cluster starts em
   expect(await writeAndList(cluster, 'logs', 'b', 0)).toHaveLength(2)
 })
 
-/** One node as an earlier release left it after a recovery: the keyspace has a new, empty group. */
+/**
+ * Builds a one-node cluster in the state that an earlier release's recovery left behind: the keyspace is assigned to a
+ * new, empty replication group, while its keys are still in the old group.
+ */
 async function abandoned(): Promise<Cluster> {
   const cluster = await filled(1, { logs: { copy: 'primary', acknowledge: 1 } })
   const { hasNoPredecessor: _, ...place } = placementOf(cluster, 'logs')

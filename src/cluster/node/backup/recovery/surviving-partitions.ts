@@ -7,8 +7,8 @@ import { userRowKey } from '../../state-machine/row.ts'
 import type { Recovered } from './recover.ts'
 
 /**
- * A Raft group on this node that holds the rows of `successors`, which are partitions in the current map. It is either
- * that partition itself, or an ancestor whose split has not finished on this node.
+ * A Raft group on this node that holds the rows of one or more current partitions (`successors`). The group is either a
+ * current partition itself, or an older partition whose split into `successors` has not finished on this node.
  */
 export interface RowSource extends LocatedPartition {
   readonly successors: readonly LocatedPartition[]

@@ -2,9 +2,11 @@ import { mark } from '../../../../foundation/marks.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 
 /**
- * Batches the commands of many clients. They arrive one by one, and each would otherwise get its own messages and
- * syncs. A command waits only while more commands are in flight than are waiting, and for at most `lingerMs` after the
- * previous batch. So one or two callers never wait, and a long round trip still has many batches in flight.
+ * Briefly delays clients' commands so that they are proposed in batches. Otherwise commands that arrive one by one
+ * would each need their own messages and disk syncs.
+ *
+ * A command waits only while more commands are in flight than are waiting, so one or two callers never wait. The wait
+ * ends at most `lingerMs` after the previous batch, so many batches can still be in flight on a slow network.
  */
 export class Linger {
   readonly #runtime: Runtime

@@ -15,9 +15,9 @@ interface Appended {
 }
 
 /**
- * Tracks commands through the log: batched for an iteration, appended, then applied. While this node leads,
- * the entry that it appended at an index is the one that will be applied there. After it loses leadership,
- * the outcome is unknown.
+ * Tracks client commands as they are batched, appended to the log and applied. While this node remains the leader, an
+ * entry that it appended cannot be replaced. Once it loses leadership, the outcome of its unapplied commands is
+ * unknown.
  */
 export class Proposals {
   readonly #open: OpenRequests

@@ -93,8 +93,8 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * When this follower last received a coalesced heartbeat that listed its partition from its leader. Undefined if the
-   * follower's log is behind.
+   * Returns when this follower last heard from its leader through a coalesced heartbeat that listed the partition.
+   * Undefined if the follower's log is behind.
    */
   leaderHeardMs(group: GroupId, { leader, term, commitIndex }: Raft): number | undefined {
     const pair = leader === undefined ? undefined : this.#leaders.get(leader)
@@ -103,9 +103,9 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * Forgets a disconnected node's coalesced heartbeats, so that the election timers of the partitions that it leads run
-   * again. If the node reconnects, this node responds to its next heartbeat as if it had restarted, which makes those
-   * leaders resume Raft heartbeats.
+   * Forgets the coalesced heartbeats of a disconnected node, so that election timers run again for the partitions that
+   * it leads. After a reconnect, this node responds to the next heartbeat as a freshly restarted node would, which
+   * makes the other node resume Raft heartbeats.
    */
   forgetLeader(node: NodeId): void {
     this.#leaders.delete(node)
@@ -136,8 +136,8 @@ export class CoalescedHeartbeats {
     if (follower === undefined) return
     follower.heardMs = this.#nowMs()
     follower.confirmed = list
-    // List 0 means that the follower's node has restarted and forgotten who leads. Wake the leaders, because only their
-    // Raft heartbeats can tell it.
+    // A list ID of 0 means that the follower's node has restarted and forgotten who leads its idle partitions. Wake
+    // those partitions here, because the follower can learn its leader only from ordinary Raft heartbeats.
     if (list === 0) for (const { wake } of follower.quiescent.values()) wake()
   }
 

@@ -37,8 +37,8 @@ export class LeaderTime {
   #timer: Timer | undefined
 
   /**
-   * `wake` schedules an event-loop iteration of the group, which checks `isDue`. `whenAllowed` runs its callback once
-   * keys may expire, and can so delay an expiry.
+   * `wake` schedules an event-loop iteration, in which the group checks `isDue`. `whenAllowed` lets the caller delay
+   * expiry: keys expire only after it has run its callback.
    */
   constructor(
     runtime: Runtime,

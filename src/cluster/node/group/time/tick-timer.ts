@@ -48,9 +48,9 @@ export class TickTimer {
   }
 
   /**
-   * Called before each Raft event of a partition. If the event makes the Raft core judge whether the leader has been
-   * silent, it first passes the core the leader's latest coalesced heartbeat. An event that is real activity wakes a
-   * quiescent partition.
+   * Called before each Raft event of a partition. Some events make the Raft core check whether the leader has gone
+   * silent, so the core is first given the leader's latest coalesced heartbeat. Events other than routine ones, such as
+   * ticks, also wake a quiescent (idle) partition.
    */
   before(event: RaftEvent): void {
     if (!this.#isPartition) return

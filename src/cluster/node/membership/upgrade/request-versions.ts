@@ -11,7 +11,7 @@ const RESPONSE_MS_MAX = 1_000
 export interface Versions {
   /** The node's Dure release. */
   readonly dure: string
-  /** The highest protocol version that it supports. */
+  /** The highest protocol version that the node supports. */
   readonly protocol: number
 }
 

@@ -65,7 +65,7 @@ test.for(cases)(
       await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 1 })
       const write = async (): Promise<void> => {
         const name = `key-${1_000 + written.length}`
-        // A duplicated put would fail this comparison.
+        // `ifVersion: absent` makes the put fail if it is applied twice.
         await store.put(keyOf(name), utf8(name), { ifVersion: absent, timeoutMs: 20_000 })
         written.push(name)
       }

@@ -51,7 +51,7 @@ test('a client that dies while it holds keys does not block others for long', as
       { timeoutMs: 2_000 },
     )
   }
-  // At one of these moments a key is locked and the transaction is undecided.
+  // Abandon the client after different delays, so that one run leaves a key locked by an undecided transaction.
   for (const delayMs of [3, 5, 7]) {
     const other = await cluster.open()
     await other.keyspace('accounts').get('alice')

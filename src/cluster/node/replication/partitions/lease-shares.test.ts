@@ -49,7 +49,7 @@ test('the keys of a holder that dies go after its time, and nothing of the lease
 test('a lease that is gone gets no keys, whether a partition has known it or not', async () => {
   const { manualLeases } = dure.store as ClientStore
   const own = await dure.store.lease({ ttlMs: 10_000 })
-  // As with HTTP clients, only the cluster knows whether the lease has ended.
+  // Refer to the lease by ID, as an HTTP client does, so that only the cluster can tell that it has ended.
   const lease = manualLeases.named(own.id)
   await seats().put('a', 1, { lease })
   await own.release()

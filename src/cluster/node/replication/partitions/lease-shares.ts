@@ -29,8 +29,9 @@ const BACKGROUND_TASKS_MAX = 1_024
  */
 const SHARE_RECORD_PREFIX = '+shared\0'
 /**
- * The key prefix of a row that is attached to the lease and written in the same commit as each of its share records.
- * That commit fails if the lease has ended, so no share record can be written for an ended lease.
+ * Key prefix of a row that checks that a lease is still live. The row is attached to the lease, so writing it fails
+ * once the lease has ended. It is written in the same commit as each share record (which says that the lease may have
+ * keys in a partition), so an ended lease gets no new share records.
  */
 const LIVENESS_PREFIX = '+sharing\0'
 const nothing = new Uint8Array(0)
@@ -189,8 +190,9 @@ export class LeaseShares {
     const { system } = this.#dependencies
     for (const lease of expiry.shared?.withKeys ?? []) {
       if (this.#exists(lease) && !expiry.shared?.hasEnded(lease)) continue
-      // A lease's ID is the index of the entry that granted it. If this node has not applied that entry, only the
-      // leader knows whether it exists.
+      // The lease seems to have ended, but this node may only be lagging. A lease's ID is the log index of its grant.
+      // If this node has not applied that index yet, check with the leader (through `#share`) instead of ending the
+      // lease.
       this.#runInBackground(() =>
         system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id),
       )

@@ -115,7 +115,8 @@ test('drained nodes can be lost, also for a keyspace that is made later', async 
   await cluster.sleep(4_000)
   for (const node of [1, 2]) await cluster.kill(node)
   for (const name of ['before', 'after']) expect((await dure.keyspace(name).query()).entries).toEqual([])
-  // The node is needed for three replicas, so it only gives up leadership.
+  // Only three usable nodes remain for three replicas, so the drained node keeps its replicas and only gives up
+  // leadership.
   await setDrained(operated, nodeId(3), true)
   await cluster.sleep(100)
   for (const { members } of (await readLayout(dure.store)).maps.get('before')!.partitions) {

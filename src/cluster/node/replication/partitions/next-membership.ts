@@ -6,9 +6,9 @@ import type { Raft } from '../../../../protocols/raft/raft.ts'
 const LAG_MAX = 1_000
 
 /**
- * The next Raft membership change that moves a partition towards `members`, the nodes that the partition map assigns;
- * undefined if none is due. A joining node first catches up as a learner. It is then promoted, and the leaving node
- * removed, in one change, so there is never a moment with an extra voter that could be lost.
+ * Returns the next Raft membership change that moves a partition to its assigned nodes (`members`), or undefined if
+ * none is due. A joining node first catches up as a learner. A single change then promotes the joining node and removes
+ * the leaving node, so the partition never has an extra voter that could be lost.
  */
 export function nextMembership(
   { membership, progress, lastIndex }: Pick<Raft, 'membership' | 'progress' | 'lastIndex'>,

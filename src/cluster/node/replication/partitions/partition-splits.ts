@@ -27,9 +27,9 @@ const SLOW_POLL_INTERVAL_MS = 500
  */
 const WAIT_MS_MAX = 30_000
 /**
- * How long a node that left the parent partition before its split waits before it receives the new partitions by
- * snapshot. It is short, because the node's replica of the parent is stale, and will never receive the entry that
- * freezes the parent for the split.
+ * How long a node waits before it receives a split's new partitions by snapshot, if the node left the parent partition
+ * before the split. The wait is short, because the node's stale replica of the parent will never receive the log entry
+ * that freezes the parent for the split.
  */
 const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000

@@ -90,7 +90,7 @@ test('a node whose replica moved to another one passes requests on to those that
   await dure.store.put(partitionsKey('orders'), encodeMap(moved))
   await cluster.sleep(15_000)
   await orders.put('a', 2)
-  // The killed node no longer leads.
+  // Kill the partition's new leader, so that the forwarding node has to find the next one.
   await cluster.kill(members[0]!)
   await dure.keyspace('orders').put('a', 3)
   expect((await orders.get('a')).value).toBe(3)

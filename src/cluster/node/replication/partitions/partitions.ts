@@ -246,8 +246,8 @@ export class Partitions {
       return true
     }
     if (id !== this.#dependencies.system.id) {
-      // The authorizer checked permissions for the request's action, so return the partition's size only for the action
-      // `distribution`. Any other action would obtain it without that permission.
+      // Return the partition's size only for the action `distribution`. Permissions are checked per action, so
+      // answering other actions would reveal the size to users who may not see it.
       if (request.action === 'distribution') this.#inspection.count(id, reply)
       else
         reply(
@@ -322,8 +322,8 @@ export class Partitions {
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
     if (found === undefined && group.stateMachine.ownedRange.isSealed) return group
-    // Being a voter is not enough: a replica that was unreachable while it was moved away still considers itself one,
-    // and never learns of a later split. So it must also know a leader, or be named in the partition map.
+    // Use the replica only if it is a voter and either knows a leader or is named in the partition map. A replica that
+    // was unreachable while the partition moved away still considers itself a voter, and never learns of a later split.
     const isKept =
       isVoter &&
       (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
@@ -401,8 +401,8 @@ export class Partitions {
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
     // Also host a partition that the map no longer assigns to this node, if the node has its data or hosts its parent.
-    // The map changes before the Raft membership does, so the replica may still be a voter, and so may the partitions
-    // split from it.
+    // The map changes before the Raft membership does, so this node may still be a voter in the partition, or may have
+    // inherited a vote from the parent in a split.
     return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 

@@ -19,15 +19,16 @@ interface PlannerDependencies {
   /** Nodes that are about to leave the cluster. */
   readonly isLeaving: (node: NodeId) => boolean
   /**
-   * Returns the partition map with the split parent partitions that are no longer needed marked as gone, or undefined
-   * if there are none; see `RetiredPartitions`.
+   * Returns an updated partition map that marks old partitions as gone once they have been split and are no longer
+   * needed. Returns undefined if there are none; see `RetiredPartitions`.
    */
   readonly withoutUnneeded: (map: PartitionMap) => PartitionMap | undefined
 }
 
 /**
- * On the system group's leader: creates the partitions of new split keyspaces, and replaces nodes that have left. Each
- * decision is one commit that compares everything it has read, so a deposed leader changes nothing.
+ * Runs on the system group's leader. Creates the partitions of new split keyspaces, and replaces nodes that have left.
+ * Each decision is one commit that fails if any data behind the decision has changed, so a deposed leader changes
+ * nothing.
  */
 export class Planner {
   readonly #dependencies: PlannerDependencies

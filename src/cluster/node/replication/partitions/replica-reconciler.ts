@@ -39,8 +39,8 @@ export class ReplicaReconciler {
   /** The number of polls for which each partition's preferred leader has been healthy. */
   #healthyPolls: ReadonlyMap<GroupId, number> = new Map()
   /**
-   * For each partition, the preferred leader (the first node in the partition map) when such a node last led or was
-   * offered leadership. If the map now names another node, the map has changed since.
+   * For each partition, the last preferred leader (the first node in the partition map) that led it or was offered
+   * leadership. Used to detect that the map now prefers a different node.
    */
   readonly #offered = new Map<GroupId, NodeId>()
   readonly #handedOver = new Map<GroupId, Term>()

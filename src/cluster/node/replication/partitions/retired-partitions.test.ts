@@ -42,7 +42,7 @@ test('a partition that was split is removed once all nodes have its successors',
   const { history } = readCursor(await within(store.cursor())).position
   const reasons: string[] = []
   const beginning = { history, index: logIndex(1), ordinal: 0 }
-  // The window admits only one change.
+  // Simulate a slow watcher, whose flow-control window has room for only one change.
   const slow = { kind: 'watch', ...prefixRange(utf8('orders\0')), after: beginning, windowBytes: 1 } as const
   const ended = ({ code }: ErrorResponse): void => void reasons.push(code)
   cluster.nodes[0]!.node!.watch({ ...slow, to: slow.to! }, () => {}, ended, undefined, OLD)

@@ -29,9 +29,7 @@ export interface RetiredPartitionsDependencies extends VotersDependencies {
 export class RetiredPartitions {
   readonly #dependencies: RetiredPartitionsDependencies
   readonly #removed = new Set<GroupId>()
-  /**
-   * For each split partition, the time since which polls have found that all partitions that replace it have started.
-   */
+  /** For each partition that was split, when polling first found that all its replacement partitions had started. */
   #unneededMs: ReadonlyMap<GroupId, number> = new Map()
   #isPolling = false
   #isClosed = false
@@ -53,8 +51,8 @@ export class RetiredPartitions {
   }
 
   /**
-   * Returns the partition map with the split partitions that are no longer needed marked as gone, or undefined if there
-   * are none.
+   * Returns an updated partition map that marks old partitions as gone once they have been split and are no longer
+   * needed. Returns undefined if there are none.
    */
   withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
     if (this.#unneededMs.size === 0) return undefined

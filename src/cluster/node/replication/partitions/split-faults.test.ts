@@ -11,7 +11,7 @@ test('nodes that lose each other for long right after a split make its partition
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
   const orders = dure.keyspace<number>('orders')
   for (const key of ['a', 'd', 'z']) await orders.put(key, 1)
-  // Skips the planning phase, so that the moment of the change is known.
+  // Write the split directly to the partition map, skipping the planning phase, so that the test controls its timing.
   const map = decodeMap((await dure.store.get(partitionsKey('orders'))).value!)!
   await dure.store.put(partitionsKey('orders'), encodeMap(splitPartition(map, { at: 'c' }, groupId(2))))
   // All nodes know of the split, but the partition is not sealed yet.

@@ -17,7 +17,7 @@ test('a partition is split while clients count, and each write counts once', asy
     return count
   })
   expect(await dure.splitKeyspace('orders', { at: 'c' })).toEqual({ partition: 1, into: [3, 4] })
-  // Unflushed rows exist only in the log of the node that is killed.
+  // Kill node 2 right after the split, while its unflushed rows exist only in its log and not in its tables.
   await cluster.kill(2)
   expect(await dure.splitKeyspace('orders', { at: 'f' })).toEqual({ partition: 4, into: [5, 6] })
   await cluster.start(2)

@@ -28,8 +28,8 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { GroupStores } from './group-stores.ts'
 
 /**
- * A transaction that has blocked others for this long is aborted regardless of its age, because its client has probably
- * failed.
+ * A transaction that has blocked other requests for this long is aborted, because its client has probably failed. This
+ * applies even if it is older than the waiting transactions, and so would normally have priority.
  */
 const WAIT_MS_MAX = 500
 const REMEMBERED_MS = 60_000
@@ -96,9 +96,9 @@ export class TransactionResolver {
       await this.#endAt(group, key, place, record)
       return true
     }
-    // Check that the intent (the provisional write) is unchanged. A missing or aborted transaction record does not
-    // prove that the write never happened: a commit record is deleted after its intents are applied, and a late abort
-    // may then write an abort record in its place.
+    // Make the client read again if the intent (the provisional write) has changed since the client saw it. The
+    // transaction may have committed even though its record is missing or says "aborted": a commit record is deleted
+    // after its intents are applied, and a late abort may then write an abort record in its place.
     const now = await this.#intentOn(group, key)
     if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
     return now?.version !== version

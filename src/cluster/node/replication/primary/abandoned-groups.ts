@@ -21,8 +21,9 @@ interface AbandonedGroupsDependencies {
 }
 
 /**
- * Finds the data that earlier releases left behind. After a recovery or a restore they gave each primary keyspace a new, empty group,
- * and kept serving the old one until the next restart. Abandoned groups are only read here, and never deleted.
+ * Finds data that earlier Dure releases left in abandoned replication groups. After a recovery or restore, those
+ * releases assigned each primary-replica keyspace a new, empty group, and kept serving the old group until the next
+ * restart. This class only reads abandoned groups, and never deletes them.
  */
 export class AbandonedGroups {
   readonly #dependencies: AbandonedGroupsDependencies

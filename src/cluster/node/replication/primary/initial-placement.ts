@@ -8,7 +8,7 @@ import type { Group } from '../../group/group.ts'
 import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /**
- * The IDs of the replication groups of primary-backup keyspaces start here, far above the IDs of a node's built-in
+ * The IDs of the replication groups of primary-replica keyspaces start here, far above the IDs of a node's built-in
  * groups.
  */
 export const FIRST_GROUP = 0x1_0000
@@ -53,7 +53,7 @@ interface FoundingDependencies {
 }
 
 /**
- * Assigns a replication group and replica nodes to new primary-backup keyspaces, one keyspace at a time. Runs on the
+ * Assigns a replication group and replica nodes to new primary-replica keyspaces, one keyspace at a time. Runs on the
  * system group's leader. The commit is conditional, so if leadership changes meanwhile, only one leader's assignment
  * succeeds.
  */

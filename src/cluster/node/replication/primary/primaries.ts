@@ -33,15 +33,15 @@ const WITHOUT_STORE_MS_MAX = 2_000
 
 interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
   readonly options: NodeOptions
-  /** The hosted replication groups of primary-backup keyspaces. Excludes the system group and partitions. */
+  /** The hosted replication groups of primary-replica keyspaces. Excludes the system group and partitions. */
   readonly groups: HostedGroups
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   readonly isKnown: (group: GroupId) => boolean
 }
 
 /**
- * A node's primary keyspaces: hosts its replicas, forwards requests to the primaries, and records changes of the
- * primary and the in-sync set in the system group.
+ * A node's primary-replica keyspaces: hosts its replicas, forwards requests to the primaries, and records changes of
+ * the primary and the in-sync set in the system group.
  */
 export class Primaries {
   readonly #dependencies: PrimariesDependencies & PrimaryReplicaDependencies
@@ -79,7 +79,9 @@ export class Primaries {
     return this.#byGroup.get(id)
   }
 
-  /** Serves a request for a primary keyspace or for a local replica of one. Returns false for any other request. */
+  /**
+   * Serves a request for a primary-replica keyspace or for a local replica of one. Returns false for any other request.
+   */
   serve(to: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     const isAcknowledged = request.kind === 'command' && request.acknowledge !== undefined
     if (this.#map.settings.size === 0 && !isAcknowledged) return false

@@ -78,7 +78,9 @@ export interface PlacementRow {
   readonly version: Version
 }
 
-/** This node's replica of one primary keyspace: hosts its group, and follows its placement in the system group. */
+/**
+ * This node's replica of one primary-replica keyspace: hosts its group, and follows its placement in the system group.
+ */
 export class PrimaryReplica {
   readonly #name: string
   readonly #settings: PrimarySettings
@@ -104,8 +106,8 @@ export class PrimaryReplica {
   #isUnreachable = false
   #isClosed = false
   /**
-   * This primary is leaving and has offered its role to another replica. It accepts no writes, so the successor misses
-   * none.
+   * Whether this primary is leaving and has offered its role to another replica. Meanwhile it accepts no writes, so
+   * that its successor misses none.
    */
   #isHandingOver = false
   readonly #awaited: AwaitedWrites
@@ -304,8 +306,9 @@ export class PrimaryReplica {
   }
 
   /**
-   * Records the log index at which this primary's epoch starts. With `acknowledge: 1`, other replicas need it to find
-   * the entries of earlier primaries that this one lacks, so it accepts writes only after that.
+   * Records the log index at which this primary's epoch starts. With `acknowledge: 1`, the primary accepts no writes
+   * until the index is recorded, because other replicas need the index to find which of their entries the new primary
+   * lacks.
    */
   #recordEpochStart(): void {
     const { raft } = this.#group
@@ -322,7 +325,7 @@ export class PrimaryReplica {
     this.#write({ ...placement, beginnings }, version, () => {})
   }
 
-  /** Whether everything applied here is in the current primary's log. */
+  /** Whether every entry that this replica has applied is also in the current primary's log. */
   #agrees(): boolean {
     const { raft } = this.#group
     const { epoch, beginnings } = this.#row.placement
@@ -398,8 +401,8 @@ export class PrimaryReplica {
       const inStep = nextInSyncReplicas({
         self,
         copies,
-        // Replicas removed from the cluster leave the in-sync set together: a set that still has one may be unable to
-        // commit.
+        // Drop all removed nodes from the in-sync set at once, because a set that still has one may be unable to
+        // commit. `nextInSyncReplicas` drops one node per call, so pass it only one of them.
         inStep: [
           ...survivors,
           ...placement.inStep
@@ -423,8 +426,8 @@ export class PrimaryReplica {
       this.#change = { inStep, version }
       this.#setMembers(betweenSets(placement, inStep))
     }
-    // Write the new in-sync set, again on each poll after a lost response. Only a change of the placement row's version
-    // proves that no earlier attempt can still commit.
+    // Write the new in-sync set. If the response is lost, each poll repeats the write until the placement row's version
+    // changes, because only that proves that no earlier attempt can still commit.
     this.#write({ ...placement, inStep: this.#change.inStep }, version, () => {})
   }
 

@@ -8,8 +8,8 @@ import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
 
 /**
- * The primary keyspace that a request is for, or undefined. Throws an error naming any operation that such a keyspace
- * cannot guarantee.
+ * The primary-replica keyspace that a request is for, or undefined. Throws an error naming any operation that such a
+ * keyspace cannot guarantee.
  */
 export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
   switch (request.kind) {
@@ -50,8 +50,9 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
 function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): string | undefined {
   const { comparisons, ranges = [], operations } = command
   const keys = [...operations, ...comparisons].map(({ key }) => key)
-  // Decide by the written keys first. A commit that creates a keyspace has a range comparison that checks that the
-  // keyspace is empty, and must not be routed to it even if it already exists.
+  // Choose the keyspace by the commit's keys, ignoring its ranges at first. A commit that creates a keyspace uses a
+  // range comparison to check that the keyspace is empty. That commit must not be routed to the keyspace, even if the
+  // keyspace already exists.
   if (theOnlyOne(keys, primaries) === undefined) return undefined
   const name = theOnlyOne([...keys, ...ranges.map(({ from }) => from)], primaries)!
   if (comparisons.length + ranges.length > 0) {
@@ -64,7 +65,7 @@ function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): s
 }
 
 /**
- * Returns the primary-backup keyspace that holds all of `keys`, or undefined if none of them is in such a keyspace.
+ * Returns the primary-replica keyspace that holds all of `keys`, or undefined if none of them is in such a keyspace.
  * Throws if only some of the keys are, or if they span several.
  */
 function theOnlyOne(keys: readonly Uint8Array[], primaries: PrimaryKeyspaces): string | undefined {

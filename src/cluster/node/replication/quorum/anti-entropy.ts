@@ -124,8 +124,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Sends `other` the rows in these hash ring slots that it lacks, and pulls none from it. `done` reports whether it
-   * then has all of them.
+   * Sends the node `other` the rows that it lacks in these hash ring slots, without pulling any rows. `done` reports
+   * whether `other` now has all the rows.
    */
   push(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
     this.#exchange({ other, keyspace, takes: false }, slots, new Differences(), (found) =>
@@ -210,7 +210,7 @@ export class AntiEntropy {
         const head = heads.get(name)
         heads.delete(name)
         if (isSameWrite(head, headOf(row))) continue
-        // CRDT states are exchanged in both directions.
+        // The newer value normally wins, but CRDT states must be merged, so send a CRDT row even if it is not newer.
         const isNewer = isNewerValue(headOf(row), head)
         const merges = headOf(row).sum !== undefined
         if (!isNewer) respond.push(absentReplicaRow(row.key))
@@ -226,7 +226,7 @@ export class AntiEntropy {
   }
 }
 
-/** Big-endian, so that the encoding is the same on all machines. */
+/** Encodes 32-bit integers in big-endian order, so that the bytes are the same on all machines. */
 const bytesOf = (numbers: Int32Array): Uint8Array => {
   const bytes = new Uint8Array(4 * numbers.length)
   const view = new DataView(bytes.buffer)

@@ -30,8 +30,8 @@ export class ClusterClock {
   #comparedAtMs = Number.NEGATIVE_INFINITY
   #waiting: (() => void)[] = []
   /**
-   * Recently issued timestamps that are ahead of this node's clock. Two concurrent writes that must both exceed a
-   * future timestamp must not get the same one.
+   * Recently issued timestamps that are ahead of this node's clock. They are remembered to avoid issuing one twice,
+   * which could happen when two concurrent writes must both be newer than the same future timestamp.
    */
   readonly #ahead = new Set<number>()
 
@@ -48,8 +48,9 @@ export class ClusterClock {
   }
 
   /**
-   * Issues a write timestamp that is newer than `newerThan` and than all that this node has issued or seen. Members use
-   * disjoint sets of timestamps (residue classes), so that a timestamp identifies one write.
+   * Issues a write timestamp that exceeds both `newerThan` and every timestamp that this node has issued or seen. Each
+   * member issues only timestamps with its own remainder modulo (member count + 1), so a timestamp identifies one
+   * write.
    */
   stamp(newerThan = 0): number {
     this.sees(newerThan)

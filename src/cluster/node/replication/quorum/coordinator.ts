@@ -108,7 +108,10 @@ export class Coordinator {
     })
   }
 
-  /** Changes a CRDT value. The change is made by a replica of the key, as long as one responds. */
+  /**
+   * Changes a CRDT value. If this node is not a replica of the key, it forwards the request to a replica, and makes the
+   * change itself only if no replica responds.
+   */
   change(
     key: Uint8Array,
     settings: KeyspaceSettings,
@@ -182,7 +185,10 @@ export class Coordinator {
     )
   }
 
-  /** Finds a write that was acknowledged with timestamp `after` or lower, on whichever node holds it. */
+  /**
+   * Reads a key with read-your-writes consistency: finds the session's last acknowledged write on whichever node holds
+   * it. `after` is an upper bound on that write's timestamp.
+   */
   #readAfter(
     key: Uint8Array,
     settings: KeyspaceSettings,
@@ -211,8 +217,8 @@ export class Coordinator {
 
   /**
    * Chooses the nodes for a quorum read or write of `key`, and how many must respond. `required` is a per-call quorum
-   * size that overrides `usual`. Only nodes in the key's preference list count towards it, so that such read and write
-   * quorums can overlap.
+   * size that overrides `usual`. If `required` is set, only nodes in the key's preference list count towards the
+   * quorum, so that read and write quorums can overlap.
    */
   #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, required = 0): RoundPlan {
     const { self, peers, preferenceLists } = this.#dependencies
@@ -220,16 +226,17 @@ export class Coordinator {
     const byNearness = (left: NodeId, right: NodeId): number => isUnreachable(left) - isUnreachable(right)
     const now = preferenceLists.of(key, settings.copies)
     const before = preferenceLists.before(key, settings.copies)
-    // The key's owners from before the membership change come first, because they certainly have it.
+    // Among equally reachable nodes, prefer the owners from before a membership change, which certainly have the key.
     const owners = [...new Set([...before, ...now])].sort(byNearness)
-    // Tolerate only as many missing responses as usual, so that quorums of both the old and the new owners take part.
+    // During a membership change there are more owners, but no more of them may fail to respond than usual. The
+    // responses then include a quorum of the old owners and a quorum of the new owners.
     const needed = Math.min(required || usual, now.length)
     const enough = required > 0 || quorumsOverlap(settings) ? owners.length - (now.length - needed) : needed
     const others =
       required === 0 && usesSloppyQuorum(settings)
         ? preferenceLists.staying.filter((node) => !owners.includes(node))
         : []
-    // In a cluster with fewer nodes than replicas, all nodes count.
+    // If the cluster has fewer nodes than the replication factor, every node is an owner and counts towards the quorum.
     return { homes: owners, substitutes: others.sort(byNearness), needed: enough }
   }
 

@@ -20,8 +20,8 @@ export const mergingTypeOf = ({ conflicts, type }: KeyspaceSettings): MergingTyp
   conflicts === 'siblings' ? 'siblings' : type
 
 /**
- * Applies changes to CRDT values. A node acts for all its clients, so a value has one actor per node that changed it,
- * however many clients there are.
+ * Applies changes to CRDT values. A node uses one CRDT actor ID for all its clients, so a value's state grows with the
+ * number of nodes that changed it, not with the number of clients.
  */
 export class CrdtUpdater {
   readonly #dependencies: CrdtUpdaterDependencies

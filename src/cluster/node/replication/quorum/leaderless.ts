@@ -196,8 +196,8 @@ export class Leaderless {
   }
 
   /**
-   * Refuses a request about a keyspace that this node does not know. The node may only lag behind its creation, so a strong
-   * read of the settings decides whether the error is retryable.
+   * Refuses a request about a keyspace that this node does not know. The keyspace may be so new that this node has not
+   * applied its creation yet, so a strong read of its settings decides whether the error is retryable.
    */
   refuseName(request: KeyspaceRequest, open: OpenRequest): void {
     const { self } = this.#dependencies
@@ -349,7 +349,7 @@ export class Leaderless {
           )
         }
         for (const { version } of request.rows) this.#clock.sees(version)
-        // Usually the stored value is the one that was sent, and need not be sent back.
+        // Respond with the stored value only if it differs from the value that was sent. Usually they are the same.
         return replicaTable.write(request.rows, () =>
           rows(
             request.rows.map((sent) => {

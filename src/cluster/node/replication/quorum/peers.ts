@@ -21,7 +21,7 @@ export type PeerResponse =
 /** A node that does not respond within this time is considered unreachable until it responds again. */
 const RESPONSE_MS_MAX = 1_000
 const PROBE_INTERVAL_MS = 250
-/** How long to wait for a slow node before a write proceeds without it, where the write can. */
+/** How long a write waits for an optional response from another node, such as a clock reading, before it proceeds. */
 const WAIT_MS_MAX = 200
 
 const nothing = replicaRequest('read', [])
@@ -110,7 +110,8 @@ export class Peers {
     const sentMs = this.#dependencies.runtime.clock.monotonicMs()
     this.#forward(to, request, (response) => {
       const peerResponse = this.#heard(to, response, sentMs)
-      // A network partition can end before it is detected, so a missed write also triggers a repair.
+      // Schedule a repair if a node missed a write without being marked unreachable. That happens when a network
+      // partition ends before it is detected.
       if (peerResponse.rows === undefined && request.action === 'write' && !this.isUnreachable(to))
         this.#returned()
       onResponse(peerResponse)

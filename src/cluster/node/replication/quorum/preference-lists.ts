@@ -87,7 +87,7 @@ export class PreferenceLists {
     return this.#earlier.size > 0 || this.#dependencies.keyspaces.stableMembers?.names !== this.#names
   }
 
-  /** The key's owners before the membership change, which may have writes that the new ones lack. */
+  /** The nodes that owned the key before the membership change. They may have writes that the new owners lack. */
   before(key: Uint8Array, copies: number): NodeId[] {
     this.#current()
     return [...this.#earlier.values()].flatMap((placement) => this.#in(placement, key, copies))
@@ -98,7 +98,8 @@ export class PreferenceLists {
   }
 
   /**
-   * The members on the current ring. A leaving member is not, although it holds replicas until it has handed them over.
+   * The members on the current hash ring. Excludes leaving members, even if they have not handed over their replicas
+   * yet.
    */
   get staying(): readonly NodeId[] {
     return staying(this.members, this.#dependencies.keyspaces.leavingMembers)

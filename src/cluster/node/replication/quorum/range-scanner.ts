@@ -100,7 +100,7 @@ function mergePages(
   }
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
   const rows = found.flatMap(({ key, copy }): StoredRow[] =>
-    // Only the first sibling is listed. A `get` of the key returns all of them.
+    // If a key has several concurrent values (siblings), list only the first. A `get` of the key returns all of them.
     visibleValues(copy)
       .slice(0, 1)
       .map((value) => ({ key, value, version: copy!.stamp as StoredRow['version'] })),

@@ -160,7 +160,7 @@ export class ReplicaTable {
     this.#append(DROP, rows.map(headRow), done)
   }
 
-  /** Drops the first replicas of a keyspace, including tombstones, and reports whether there were any. */
+  /** Drops one batch of a keyspace's rows from this node, including tombstones. Reports whether there were any. */
   dropSome(keyspace: string, done: (hadRows: boolean) => void): void {
     // First write an empty log entry, which completes only after the writes that are already in flight to the disk.
     this.drop([], () => {
@@ -257,7 +257,10 @@ export class ReplicaTable {
   }
 }
 
-/** The table rows that change when `copy` replaces `held`. Updates the checksums of the keyspace. */
+/**
+ * Returns the table changes that replace a key's stored value (`held`) with a new value (`copy`). Also updates the
+ * keyspace's anti-entropy checksums.
+ */
 export function replicaChanges(
   key: Uint8Array,
   held: ReplicaValue | undefined,

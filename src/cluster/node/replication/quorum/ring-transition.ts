@@ -40,7 +40,7 @@ interface RingTransitionDependencies {
 export interface TransitionStatus {
   /** The members of the hash ring as this node knows them, as in '1,2,3'. */
   readonly members: string
-  /** Whether the node has run anti-entropy with all other nodes since they all learned of these members. */
+  /** Whether the node has run anti-entropy with every other node since all nodes learned of the new membership. */
   readonly isSettled: boolean
   /**
    * Whether the node is leaving the cluster, holds no replicas and accepts no more. Nodes of older releases, which
@@ -57,7 +57,7 @@ export interface TransitionStatus {
 export class RingTransition {
   readonly #dependencies: RingTransitionDependencies
   #members = ''
-  /** Since when all nodes have known the current members. */
+  /** The time since which all nodes have known the current membership. */
   #knownSinceMs: number | undefined
   #isSettled = false
   #timer: Timer | undefined

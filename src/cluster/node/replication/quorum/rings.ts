@@ -4,8 +4,8 @@ import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 
 /**
- * Computes rings in small steps, one per event-loop iteration. Computed at once, a ring would delay the heartbeats and
- * requests of all other keyspaces. A ring is named by its members, as in '1,2,3'.
+ * Computes consistent hashing rings in small steps, one per event-loop iteration. Computing a whole ring at once would
+ * delay the heartbeats and requests of all other keyspaces. A ring is named by its members, as in '1,2,3'.
  */
 export class Rings {
   readonly #runtime: Pick<Runtime, 'soon'>
@@ -30,8 +30,8 @@ export class Rings {
     if (waiting.push(again) > 1) return
     const placement = placementOf(names)
     const kept = Math.min(copies, placement.nodes.length)
-    // All steps are taken even if another node of this process has done the work, so that a simulated run depends only
-    // on its seed.
+    // Take every step even if another simulated node in this process has already computed and cached the ring.
+    // Otherwise a simulation's timing would depend on the cache, and not only on its seed.
     let stepsLeft = kept * STEPS_PER_REPLICA
     const step = (): void => {
       if (this.#isClosed) return

@@ -23,7 +23,7 @@ test.concurrent.for([
   async ([, options], { onTestFinished }) => {
     const directory = mkdtempSync(join(tmpdir(), 'dure-removal-'))
     onTestFinished(() => rmSync(directory, { recursive: true }))
-    // Closing flushes the tables.
+    // Opens the store, calls `run`, and closes the store, which flushes its tables. Returns the tables' size on disk.
     const session = async (run: (dure: Dure) => Promise<unknown>): Promise<number> => {
       const dure = new Dure(await openDirectory(directory))
       await run(dure).finally(() => dure.close())

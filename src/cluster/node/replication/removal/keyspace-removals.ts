@@ -233,8 +233,8 @@ export class KeyspaceRemovals {
       if (!this.#isCurrent(name, removal)) return done(false)
       dropReplicas(name, (hadRows) => (hadRows ? nextRows() : done(true)))
     }
-    // Confirm the removal record with a strong read. After a restart, this node may see the record of a finished
-    // removal, and hold rows that were written since.
+    // Before deleting rows, confirm with a strong read that the removal is still in progress. A restarted node may see
+    // the stale record of a finished removal, and must not delete rows that were written since.
     ask({ kind: 'get', key: removalKey(name), consistency: 'strong' }, COMMIT_MS_MAX, (response) =>
       response.status === 'value' && response.version === removal.version ? nextRows() : done(false),
     )

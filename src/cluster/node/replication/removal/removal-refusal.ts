@@ -95,7 +95,10 @@ function keyspacesIn(request: Request): readonly string[] {
   }
 }
 
-/** Whether the request prepares or commits a transaction whose record belongs in a partition of the keyspace. */
+/**
+ * Whether the request prepares or commits a cross-partition transaction whose outcome is recorded in a partition of
+ * `keyspace`.
+ */
 function decidesIn({ maps }: Keyspaces, keyspace: string, to: GroupId, request: Request): boolean {
   const map = maps.get(keyspace)
   if (map === undefined) return false

@@ -18,8 +18,8 @@ const MAP_BYTES = 256 * 2 ** 30
 const FORMAT = 1
 
 /**
- * A commit returns only after its sync (`overlappingSync: false`), so it is durable. Rows are raw bytes with our own
- * checksums; a cache of decoded values would only cost memory.
+ * Opens the LMDB database. `overlappingSync: false` makes a commit return only after it is synced to disk. The cache of
+ * decoded values is off: rows are raw bytes with our own checksums, so it would only cost memory.
  */
 export function openDatabase(directory: string): Database {
   const { open } = nativePackage('lmdb') as typeof import('lmdb')
@@ -44,7 +44,7 @@ export function openEnvironment(directory: string): Database {
     const found = database.get(FORMAT_KEY)
     if (found === undefined) database.putSync(FORMAT_KEY, utf8(String(FORMAT)))
     else checkFormat(directory, text(found))
-    // LMDB syncs its files, not their names.
+    // Sync the directories, because LMDB syncs the contents of its files but not their directory entries.
     syncName(directory)
     syncName(dirname(directory))
     return database
@@ -62,7 +62,7 @@ function checkFormat(directory: string, found: string): void {
   )
 }
 
-/** No space, file too large and quota exceeded: as names from Node, and as numbers from LMDB. */
+/** The error codes for no space, file too large and quota exceeded. Node reports names, and LMDB reports numbers. */
 const fullCodes: readonly unknown[] = ['ENOSPC', 'EFBIG', 'EDQUOT', 28, 27, 122]
 
 /** Converts an error of LMDB or the operating system to a `DureError` with advice. */

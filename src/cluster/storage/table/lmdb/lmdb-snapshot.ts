@@ -13,7 +13,7 @@ export class LmdbSnapshot implements TableSnapshot {
   readonly #chunkBytes: number
   readonly #onClose: () => void
   readonly #abort: (reason: Error) => void
-  /** The first key of each chunk that is known. */
+  /** The first key of each chunk, for the chunks whose start has been found so far. */
   readonly #starts: Uint8Array[] = [START]
   #isEndKnown = false
   #isClosed = false

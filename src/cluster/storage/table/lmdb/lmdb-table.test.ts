@@ -97,7 +97,7 @@ test('a row and a short range that were read again and again show what later flu
     }))
     table.commit(changes, at(round + 1))
     await flush(table)
-    // The rows of the last flush stay in memory, until the next one.
+    // Flush again so that the reads below go to LMDB. The rows of the latest flush are still served from memory.
     table.commit([{ key: utf8('z'), value: utf8('z') }], at(round + 1))
     await flush(table)
     const expected = value === undefined ? [] : [`${value}a`, `${value}b`]
@@ -221,7 +221,7 @@ test('rows of a table that a snapshot replaced are removed after a while', async
   await new Promise<void>((resolve) => receiver.write(0, chunk, () => resolve()))
   await new Promise<void>((resolve) => receiver.install(() => resolve()))
   expect([...table.scan(utf8(''), undefined)].length).toBe(1)
-  // Each flush waits behind one slice of the removal, so a few flushes outlast it.
+  // The old rows are removed in batches, one between each two flushes, so ten flushes let the removal finish.
   for (let i = 10; i < 20; i++) {
     table.commit([], at(i))
     await flush(table)

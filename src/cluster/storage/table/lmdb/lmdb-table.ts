@@ -63,7 +63,7 @@ export class LmdbTable implements Table {
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)
   #flushing: Overlay | undefined
-  /** The rows of the last flush, which are also in LMDB. Keeping them saves reading them from there. */
+  /** An in-memory cache of the rows of the last flush, which avoids reading them back from LMDB. */
   #warm: Overlay | undefined
   /** Memory for the rows of incoming snapshots. */
   readonly #receivingPool = new ChunkPool()
@@ -249,8 +249,9 @@ export class LmdbTable implements Table {
   }
 
   /**
-   * Writes rows and updated table metadata to LMDB in one transaction. `change` updates the metadata. It is applied
-   * again to the in-memory copy afterwards, because an incoming snapshot may have changed that meanwhile.
+   * Writes rows and table metadata to LMDB in one transaction. `change` computes the new metadata, and is called twice:
+   * once for the write, and again afterwards on the in-memory metadata, which an incoming snapshot may have changed
+   * meanwhile.
    */
   #commit(
     generation: number,
@@ -350,7 +351,7 @@ export class LmdbTable implements Table {
     const job = this.#jobs.shift()
     this.#isBusy = job !== undefined
     if (job !== undefined) {
-      // Never run synchronously within the call that queued it.
+      // Defer the job, so that it never runs synchronously within the call that queued it.
       setImmediate(() => job(() => this.#next()))
       return
     }

@@ -12,7 +12,10 @@ interface ScannedRange {
   readonly reverse: boolean
 }
 
-/** Restarting a scan costs about as much as stepping over this many tombstones. */
+/**
+ * The minimum run of tombstones that is worth jumping over. A jump restarts the scan, which costs about as much as
+ * stepping over this many tombstones.
+ */
 const TOMBSTONES_PER_JUMP = 16
 
 /**

@@ -10,6 +10,6 @@ export function startWriterThread(start: WriterStart): Worker {
   if (writerThreadCode === undefined) {
     return new Worker(new URL('./writer-thread.ts', import.meta.url), { workerData: start, execArgv })
   }
-  // Evaluated code has no file path from which to resolve LMDB, so pass one.
+  // Code run with `eval` has no file path from which to resolve the `lmdb` package, so pass a path as `packagesFrom`.
   return new Worker(writerThreadCode, { eval: true, workerData: { ...start, packagesFrom }, execArgv })
 }

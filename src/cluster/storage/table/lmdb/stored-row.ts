@@ -12,7 +12,10 @@ export const CHECKSUM_BYTES = 4
 export const rowChecksum = (storedKey: Uint8Array, value: Uint8Array): number =>
   checksum(value, checksum(storedKey))
 
-/** Verifies a row and returns its value as a view of `stored`. Not a `Buffer`, because `Buffer.slice` does not copy. */
+/**
+ * Verifies a row's checksum and returns its value as a view of `stored`. The view is a plain `Uint8Array`, because
+ * `slice` on a `Buffer` does not copy.
+ */
 export function verifyRow(storedKey: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length >= CHECKSUM_BYTES) {
     const value = new Uint8Array(

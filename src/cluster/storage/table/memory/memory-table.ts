@@ -18,8 +18,8 @@ import { SortedRows } from './sorted-rows.ts'
 import type { TableFaults } from './table-faults.ts'
 
 /**
- * The maximum number of chunks in a snapshot. A slow simulated disk takes about 100 ms per chunk, and a cluster may
- * have to wait for a node that needs them all.
+ * The maximum number of chunks in a snapshot, which bounds the transfer time. A slow simulated disk takes about 100 ms
+ * per chunk, and the cluster may have to wait until a node has received the whole snapshot.
  */
 const CHUNKS_MAX = 100
 
@@ -166,8 +166,9 @@ export class MemoryTable implements Table {
 
   #install(position: TablePosition, rows: SortedRows, done: (error: Error | undefined) => void): void {
     this.#runtime.timer(this.#faults.delayMs(), () => {
-      // The LMDB table performs writes in order, so mimic that: run the `prepare` callbacks of earlier flushes now. Run
-      // later, they would add their rows to a table that this snapshot has emptied at the same log position.
+      // Run the `prepare` callbacks of already requested flushes before installing the snapshot, to match the LMDB
+      // table's write order. If they ran afterwards, they would add rows to a table that this snapshot has emptied at
+      // the same log position.
       if (position.index === this.#position.index) this.#prepareWaiting()
       this.#installs++
       this.#durable.set(this.#group, { position, rows })

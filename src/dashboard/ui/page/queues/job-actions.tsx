@@ -152,8 +152,8 @@ export function StateActions({ queue, state, jobKey: key }: StateActionsProps) {
 }
 
 /**
- * The progress of a bulk action on jobs. The action continues only while its dialog shows this, so closing the dialog
- * stops it.
+ * The progress of a bulk action on jobs. The action continues only while `isShown` is true, so closing its dialog stops
+ * it.
  */
 interface Progress {
   readonly jobs: Signal<number | undefined>

@@ -23,7 +23,8 @@ export function JobList({ queue, counts }: JobListProps) {
   const { list, job, states } = queueText.value
   const { state, key } = address.value.query
   const section = useRef<HTMLElement>(null)
-  // The counts and keys above the list also act as filters. Scroll to the list, or their result would be out of sight.
+  // Scroll to the list when its filter changes. Users can filter by clicking counts and keys higher up the page, where
+  // the list may be out of sight.
   useLayoutEffect(() => {
     const isOutOfSight = section.current!.getBoundingClientRect().top > 0.75 * innerHeight
     if ((state ?? key) !== undefined && isOutOfSight) section.current!.scrollIntoView()
@@ -98,7 +99,8 @@ function Search({ label, verb, applied = '', isRequired, hrefOf }: SearchProps) 
 function JobTable({ queue }: { readonly queue: string }) {
   const { list, job: text } = queueText.value
   const { state, key } = address.value.query
-  // The Failed tab lists the dead letters, which matches its count. Discarded jobs appear only in the list of all jobs.
+  // The Failed tab lists only dead letters, so that the list matches the count on the tab. Discarded jobs appear only
+  // in the list of all jobs.
   const polled = usePage<JobSummary>(apiPath`/v1/queues/${queue}/jobs`, {
     state: state === 'failed' ? 'dead' : state,
     key,

@@ -7,7 +7,7 @@ export const queueText = localized(queueMessages)
 
 export type JobState = JobSummary['state']
 
-/** The states that a queue counts. Jobs in the others have ended, and need nothing from an operator. */
+/** The job states for which a queue reports counts. Jobs in other states have ended, and need no operator action. */
 export const COUNTED_STATES = ['waiting', 'delayed', 'running', 'failed'] as const
 export type CountedState = (typeof COUNTED_STATES)[number]
 export const isCounted = (state: string | undefined): state is CountedState =>

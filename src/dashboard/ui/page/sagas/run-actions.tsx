@@ -100,7 +100,9 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
   )
 }
 
-/** Skips a step that waits, or one whose compensation keeps failing. Other steps have no button. */
+/**
+ * A button that skips a saga step. It is shown only for a waiting step, or a step whose compensation blocks the run.
+ */
 export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
   const { skip } = sagaText.value
   // If the run is stuck but no compensation is failing, as when an `undo` was removed from the code, it is unknown

@@ -18,7 +18,7 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
   const { steps, started_at_ms: fromMs } = run
   if (steps.length === 0) return <Empty text={text.noSteps} />
   const isOpen = ({ state }: RunStep): boolean => state === 'running' || state === 'waiting'
-  // The end of a sleep is not always recorded. In that case the start of the next step is used.
+  // Compute when each step ended. A sleep step's end is not always recorded, so fall back on the next step's start.
   const ends = steps.map((step, i) =>
     Math.max(
       step.began_at_ms,

@@ -110,7 +110,7 @@ function Dialog({ title, detail, verb, isDestructive, fields, run }: Confirmatio
       notice.value = { text: await run(new FormData(form)), isError: false }
       dialog.current?.close()
     } catch (failure) {
-      // If the user has closed the dialog meanwhile, the error must still be seen.
+      // Show the error in the dialog, or as a notice on the page if the user has already closed the dialog.
       if (dialog.current?.open) setError(explain(failure as Error))
       else notice.value = { text: explain(failure as Error), isError: true }
       setBusy(false)

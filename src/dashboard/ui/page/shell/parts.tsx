@@ -86,7 +86,7 @@ export const fullTime = (ms: number): string =>
 export function Time({ ms }: { readonly ms: number | null | undefined }) {
   if (ms == null) return null
   const { ago, in: within } = messages.value.contents
-  // The page's clock ticks once a second, so something that has just happened may seem to be ahead of it.
+  // Allow a margin: the page's clock ticks only once a second, so a very recent event can seem to be in the future.
   const isFuture = ms > now.value + 1_500
   return (
     <time title={fullTime(ms)}>{isFuture ? within(span(ms - now.value)) : ago(span(now.value - ms))}</time>

@@ -6,9 +6,9 @@ import { en } from './en.ts'
 import { ko } from './ko.ts'
 
 const page = join(import.meta.dirname, '../../page')
-/** Attributes that people read or hear. */
+/** The HTML attributes whose text users see, or hear through a screen reader. */
 const READ = ['aria-label', 'title', 'placeholder', 'alt']
-/** A name is the same in every language. */
+/** Product names, which need no translation. */
 const NAMES = ['Dure']
 
 const nameOf = (element: object): string | undefined =>
@@ -22,7 +22,7 @@ test('the page has no text of its own: all of it is in the messages, in each lan
     const walk = (node: unknown): void => {
       if (typeof node !== 'object' || node === null) return
       const { type, name, value } = node as { type?: string; name?: { name?: string }; value?: unknown }
-      // Commands are typed as they are.
+      // Skip `<code>` elements, because terminal commands are not translated.
       if (type === 'JSXElement' && nameOf(node) === 'code') return
       const isRead = type === 'JSXAttribute' && READ.includes(name?.name ?? '')
       const text = type === 'JSXText' ? value : isRead ? (value as { value?: unknown } | null)?.value : ''

@@ -209,7 +209,7 @@ function putValue(
   if (value !== undefined) bytes.set(value, word * WORD_BYTES + HEADER_BYTES + keyBytes)
 }
 
-/** Returns a plain `Uint8Array`, because `Buffer.slice` does not copy. */
+/** Copies bytes into a plain `Uint8Array`. A `Buffer` would be unsafe to return, because its `slice` does not copy. */
 function copy(bytes: Buffer, from: number, length: number): Uint8Array {
   if (length <= IN_HEAP_BYTES_MAX) return smallCopy(bytes, from, length)
   const own = pooled(length)

@@ -9,8 +9,8 @@ const SORTED_KEY_BYTES_MAX = 128 << 10
 /** The most rows merged at once, which takes about two milliseconds. */
 const MERGED_ROWS_MAX = 32_768
 /**
- * Up to this many sorted runs are still fast to search, so only tiny ones are merged. With a lower limit, a run that
- * grows row by row would be merged on every scan.
+ * While there are at most this many sorted runs, searches are fast enough, so only tiny runs are merged. With a lower
+ * limit, a run that grows row by row would be merged on every scan.
  */
 const RUNS_MIN = 16
 /** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
@@ -22,10 +22,10 @@ const FEW_ROWS = 64
 const PROBED_ROWS_MAX = 256
 
 /**
- * Keeps the rows of an arena sorted. New rows are sorted once they fill a run, or when a scan needs them. If there are
- * many runs, each scan merges two, so frequent scans find few. No single step takes long, and a write-only workload
- * pays 0.15 µs per new key. It works like an in-memory LSM tree (O'Neil, Cheng, Gawlick, O'Neil, *The log-structured
- * merge-tree*, 1996).
+ * Keeps the rows of an arena in sorted runs, like an in-memory LSM tree (O'Neil, Cheng, Gawlick, O'Neil, *The
+ * log-structured merge-tree*, 1996). New rows are sorted once they fill a run, or when a scan needs them. If there are
+ * many runs, each scan merges two of them, so frequent scans keep the number of runs low. No single step takes long,
+ * and a write-only workload pays 0.15 µs per new key.
  */
 export class SortedRuns {
   readonly #rows: RowArena
