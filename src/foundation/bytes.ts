@@ -1,7 +1,7 @@
 const encoder = new TextEncoder()
 /**
- * `ignoreBOM` keeps a leading U+FEFF, which the decoder would otherwise drop. A key may begin with one, as the first
- * field of a CSV file does.
+ * `ignoreBOM` makes the decoder keep a leading byte order mark (U+FEFF) instead of dropping it. A key can begin with
+ * one, for example if it was taken from the first field of a CSV file.
  */
 const decoder = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
 

@@ -1,8 +1,8 @@
 import { NAME_PATTERN } from './resource-name.ts'
 
 /**
- * An authenticated caller: the user's name, and the fingerprint of the token presented. Without a fingerprint, a
- * certificate proved the name.
+ * An authenticated caller: the user's name, and the fingerprint of the user's token. There is no fingerprint if the
+ * caller authenticated with a certificate.
  */
 export interface Caller {
   readonly name: string

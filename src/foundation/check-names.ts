@@ -10,8 +10,8 @@ import { similarName } from './similar-name.ts'
 export type Names<Given> = { readonly [Name in keyof Required<Given>]: true | string }
 
 /**
- * Property names that callers commonly pass by mistake. A string explains where the property belongs, and `{ meant }`
- * names the property for which it is a synonym.
+ * Maps property names that callers commonly pass by mistake to advice: either a string that explains where the property
+ * belongs, or `{ meant }` with the correct name.
  */
 export type Misplaced = Readonly<Record<string, string | { readonly meant: string }>>
 

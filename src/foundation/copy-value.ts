@@ -18,7 +18,8 @@ export function copyValue<Value>(value: Value, copies = new Map<object, unknown>
     return copy as Value
   }
   if (prototype === Object.prototype || prototype === null) {
-    // The spread defines a field named `__proto__` as an own field, so assigning it afterwards is safe.
+    // Make a shallow copy first. A field named `__proto__` then becomes an own field, so the assignment below cannot
+    // change the copy's prototype.
     const copy = remember(prototype === null ? Object.assign(Object.create(null), value) : { ...value })
     for (const name of Object.keys(copy)) copy[name] = copyValue(copy[name], copies)
     return copy

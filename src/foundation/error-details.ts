@@ -1,7 +1,10 @@
 import { described } from './described.ts'
 import { redactPasswords } from './redact.ts'
 
-/** An error in a form that can be stored and logged. Other fields are dropped, because they may hold a request with its credentials. */
+/**
+ * An error in a form that can be stored and logged. The original error's other fields are dropped, because they may
+ * hold a request with its credentials.
+ */
 export interface ErrorDetails {
   readonly name: string
   readonly message: string

@@ -47,8 +47,8 @@ function findLossInObject(object: object): JsonLoss | undefined {
     const field = fields[name]
     if (field === undefined) continue
     const lost = findJsonLoss(field)
-    // Ignore a loss in an inherited field, which JSON does not store, and in an object with `toJSON`, which controls
-    // its own output.
+    // Do not report this field if it is inherited, because JSON never stores such fields, or if the object has `toJSON`
+    // and so controls its own output.
     if (lost === undefined || !Object.hasOwn(fields, name) || hasToJson(object)) continue
     return { path: `${pathSegment(name)}${lost.path}`, part: lost.part }
   }

@@ -69,8 +69,8 @@ export const markNames = [
 ] as const
 
 /**
- * The coverage marks of code paths that fewer than one simulation seed in five reaches. Only test runs with many seeds
- * must reach them.
+ * The coverage marks of rare code paths, which are reached by fewer than 20% of simulation seeds. A test run has to
+ * reach these marks only if it uses many seeds.
  */
 export const rareMarks: ReadonlySet<string> = new Set([
   'node/restored-with-reset-log',

@@ -8,8 +8,9 @@ const DEPTH_MAX = 4
 const PRINTED_FIELDS = ['message', 'cause', 'errors']
 
 /**
- * Returns the cause of an error without passwords. Drivers put addresses into messages and fields, such as the `input` of Node's
- * `ERR_INVALID_URL`. A cause that has no password is returned itself; any other is copied, and keeps its class.
+ * Redacts the passwords in an error's cause. Drivers put connection URLs into messages and fields, such as the `input`
+ * of Node's `ERR_INVALID_URL`. A cause without a password is returned unchanged; otherwise the result is a copy of the
+ * same class.
  */
 export function redactCause(cause: unknown, depth = 0): unknown {
   if (typeof cause === 'string') return redactPasswords(cause)

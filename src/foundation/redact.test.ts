@@ -68,7 +68,7 @@ test('takes linear time', () => {
     const startMs = performance.now()
     redactPasswords(`${text}@`)
     redactPasswords(`pass ${text}`)
-    // Quadratic time would be a minute.
+    // A pattern with quadratic running time would take about a minute on this input.
     expect(performance.now() - startMs, part).toBeLessThan(5_000)
   }
 })

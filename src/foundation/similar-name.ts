@@ -18,8 +18,8 @@ function isSimilar(letters: string, known: string): boolean {
   if (known.endsWith('ms') && letters.startsWith(known.slice(0, -2))) {
     if (UNIT.test(letters.slice(known.length - 2))) return true
   }
-  // Treat a one-letter difference as a typo only for longer names, because short names are that close to too many other
-  // words. A plural also counts as a different word.
+  // Treat a one-letter difference as a typo only for long names, because a short name is one letter away from many
+  // unrelated words. The plural of a known name is not treated as a typo.
   return known.length >= TYPO_LENGTH_MIN && letters !== `${known}s` && differsByOneEdit(letters, known)
 }
 

@@ -4,8 +4,8 @@ import { checkJsonDepth, nestedTooDeeply } from './json-depth.ts'
 import { explainJsonLoss, findJsonLoss } from './json-loss.ts'
 
 /**
- * Like `JSON.stringify`, but rejects a value that it would change silently, and names the offending path. Also rejects
- * a value that is nested too deeply.
+ * Like `JSON.stringify`, but throws instead of silently changing a value, as when NaN would become null. The error
+ * names the offending path. Also rejects a value that is nested too deeply.
  */
 export function toJson(value: unknown): string {
   let json: string | undefined

@@ -3,11 +3,12 @@ import { DureError } from '../foundation/errors.ts'
 type Hook<Request, Reply> = (request: Request, reply: Reply, done: (error?: Error) => void) => void
 
 /**
- * Returns a function that makes `hook` run for one request, after all other `preHandler` hooks of its route. Call it
- * from a `preHandler` hook.
+ * Returns a function that schedules `hook` for one request, to run after all other `preHandler` hooks of the route.
+ * Call the returned function from a `preHandler` hook.
  *
- * It appends to the route's list of hooks, which is not public. Fastify's `onRoute` is no substitute: it misses the
- * routes that are declared before a plugin has loaded, such as all those after a `register` that is not awaited.
+ * This appends to the route's list of hooks, which is private to Fastify. The public `onRoute` hook would not work: it
+ * misses routes that are declared before the plugin has loaded, such as all routes after a `register` that is not
+ * awaited.
  */
 export function lastPreHandler<Request extends object, Reply>(
   plugin: string,

@@ -118,9 +118,9 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
     hooks.addHook('preHandler', (request, reply, next) => {
       const head = headOf(request)
       if (idempotencyKeyOf(head) === undefined) return handle(request, reply, next)
-      // Look up the idempotency key only after the route's other `preHandler` hooks, because any of them may
+      // Look up the idempotency key only after the route's other `preHandler` hooks. Any of those hooks may
       // authenticate the caller, which must happen before a stored response is replayed. Fingerprint the body now,
-      // because they may change it.
+      // before the hooks can change it.
       handleLast(request)
       const body = nodeRequestBody(reply.request.raw, request, bodyBytesMax)
       bodies.set(request, body)
@@ -193,7 +193,8 @@ async function withoutStream(reply: Reply, payload: unknown): Promise<unknown> {
   }
   if (typeof payload !== 'object' || payload === null || !(Symbol.asyncIterator in payload)) return payload
   const { bytes, rest } = await readAhead(payload as AsyncIterable<Uint8Array | string>)
-  // If part of the body is still unread, it is too large to store, and the client has disconnected, so discard it.
+  // If `rest` is set, the body is too large to store. Discard the unread part, because the client has disconnected and
+  // cannot receive it either.
   await rest?.return?.()
   return bytes
 }

@@ -76,7 +76,7 @@ async function requestBody({ req }: Context): Promise<IncomingBody> {
 async function bufferResponse(c: Context): Promise<HandlerResponse> {
   if (!c.finalized) return { status: 500, reason: unreplayableBecause.missing }
   const { status, statusText } = c.res
-  // @hono/node-server marks with this header that the handler has written to `c.env.outgoing`.
+  // In @hono/node-server, this header means that the handler wrote its response directly to `c.env.outgoing`.
   if (status < 200 || c.res.headers.has('x-hono-already-sent'))
     return { status, reason: unreplayableBecause.bypassed }
   const { body } = c.res

@@ -13,7 +13,7 @@ import { fingerprintOf } from '../runtime/node/fingerprint.ts'
 export interface RateLimitOptions<Request> {
   /**
    * Returns the key by which a request is rate-limited, such as its user or IP address. All requests without a key
-   * share one limit, so omitting a header does not avoid it.
+   * share one limit, so a client cannot avoid rate limiting by omitting the header that the key comes from.
    */
   readonly key: (request: Request) => string | null | undefined | Promise<string | null | undefined>
   /** Returns how many units of the rate limit a request uses (default 1). A request that costs 0 is not limited. */
@@ -41,8 +41,8 @@ const NO_KEY = '(no key)'
 
 /**
  * The part of the `rateLimit` middleware that all frameworks share. The returned function resolves to an error
- * response, or to undefined if the request may proceed. If it is given `onNoKey`, it calls that for a request without a
- * rate limit key and lets the request proceed; `onNoKey` must then arrange a later check.
+ * response, or to undefined if the request may proceed. If `onNoKey` is given, a request without a rate limit key is
+ * passed to `onNoKey` and allowed to proceed; that callback must arrange a later check.
  */
 export function rateLimitCheck<Request>(
   limiter: Limiter,

@@ -27,7 +27,10 @@ export class Call {
     return this.#deadlineMs - performance.now()
   }
 
-  /** Whether the call was aborted or its store was closed. The caller gets that error immediately or shortly. */
+  /**
+   * Whether the call was aborted or its store was closed. If so, the call's current or next wait throws `aborted` or
+   * `closed`.
+   */
   get isInterrupted(): boolean {
     return this.#interrupted !== undefined
   }

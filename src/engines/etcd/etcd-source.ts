@@ -82,8 +82,8 @@ export class EtcdSource implements RecordSource {
 
   /**
    * Before the data is copied, writes a change mark (a request to reindex) for each row that was written without
-   * updating its secondary indexes. On etcd these marks are written lazily. Other engines write them with the row, so
-   * after the copy they would never reindex an unmarked row.
+   * updating its secondary indexes. The etcd engine writes these marks lazily. Other engines expect a mark to be
+   * written together with its row, so the copy's target would never reindex a row that arrives unmarked.
    */
   async #syncChangeMarks(): Promise<void> {
     const options = { timeoutMs: this.#timeoutMs }

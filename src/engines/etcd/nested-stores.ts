@@ -6,8 +6,8 @@ const RESERVED = HISTORY.subarray(0, HISTORY.indexOf('/') + 1)
 
 /**
  * Detects the keys of another Dure store whose `keyPrefix` extends the prefix of the store being read. Such a store is
- * recognized by its `\0dure/history` key, which sorts before its data. That key alone does not count, because any
- * client writes it when it connects, even one with a mistyped prefix.
+ * recognized by its `\0dure/history` key, which sorts before its data. A store is reported only if it also has data,
+ * because every client writes the history key when it connects, even a client with a mistyped prefix.
  */
 export class NestedStores {
   #prefix: Buffer | undefined

@@ -68,7 +68,8 @@ export function readEndpoints(options: EtcdOptions): readonly Endpoint[] {
 }
 
 function readEndpoint(endpoint: string, tls: EtcdTls | undefined): Endpoint {
-  // A user and a password before the host are not sent to etcd, and must not appear in errors.
+  // Discard any `user:password@` before the host. These credentials are not sent to etcd, and must not appear in
+  // errors.
   const match = /^(?:(https?):\/\/)?(?:[^/\s]*@)?([^/@\s]+:\d{1,5})\/?$/.exec(endpoint)
   if (match === null) {
     refuseArgument(`the endpoint is ${described(endpoint)}`, "use host:port, for example '127.0.0.1:2379'")

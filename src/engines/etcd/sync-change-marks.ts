@@ -14,8 +14,8 @@ import {
 } from './wire/key-value-messages.ts'
 
 /**
- * The number of keys per page when scanning for modified rows. Pages are large because etcd reads the whole rest of the
- * range for each page that is filtered by revision, and because they hold no values.
+ * The number of keys per page when scanning for modified rows. Pages are large because each one is expensive: to filter
+ * by revision, etcd reads all the rest of the range. Large pages are affordable because they hold no values.
  */
 const PAGE_KEYS = 4_000
 /**

@@ -54,8 +54,8 @@ const TOPIC_RESOURCE = 2
  */
 export class KafkaEventLog implements EventLog, AsyncDisposable {
   /**
-   * Durability is `memory`, because by default Kafka acknowledges a write before syncing it to disk, and even if only
-   * one replica is in sync.
+   * Durability is `memory`, because by default Kafka acknowledges a write before syncing it to disk, even when only one
+   * replica is in sync.
    */
   readonly guarantees: LogGuarantees = { engine: 'kafka', durability: 'memory', atomic: false }
   readonly #package: KafkaPackage
@@ -111,8 +111,9 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   /**
-   * Sends events, and records the outcome of each. A partition refuses its whole batch, even if only the sum of the
-   * events is too large, so refused events are sent again in halves until each is accepted or refused alone.
+   * Sends events, and records the outcome of each. A partition refuses a batch as a whole, even if the only problem is
+   * the batch's total size. So refused events are split in halves and resent, until each event has either been accepted
+   * or been refused on its own.
    */
   async #sendAll(
     topic: string,
@@ -300,8 +301,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       if (!this.#known.has(topic) && !(await this.#admin.listTopics()).includes(topic)) return undefined
       this.#known.add(topic)
       const retries = forceUpdate ? METADATA_RETRIES : PRODUCER_RETRIES
-      // Use the producer's partition count, because the producer would redirect an event for a partition that it does
-      // not know yet.
+      // Take the partition count from the producer's own metadata. If an event named a partition that the producer does
+      // not know yet, the producer would send it to a different partition.
       const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate, retries })
       return topics.get(topic)!.partitionsCount
     } catch (error) {
@@ -332,7 +333,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
         .createTopics({ ...options, configs: [...KEEP_UNTIL_TRIMMED] })
         .catch((error: unknown) => {
           // If the cluster forbids unlimited retention, create the topic with the cluster's default retention instead.
-          // Dure later logs that this retention conflicts with its own.
+          // Dure later logs that the broker's retention conflicts with Dure's.
           if (!['POLICY_VIOLATION', 'INVALID_CONFIG'].some((code) => this.#hasErrorCode(error, code)))
             throw error
           return this.#admin.createTopics(options)

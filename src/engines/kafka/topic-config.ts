@@ -1,8 +1,9 @@
 import type { LogRetention } from '../../ports/event-log/event-log.ts'
 
 /**
- * The configuration of a topic that Dure creates. Dure keeps an event until every consumer group has handled it, and the
- * broker does not know these groups, so it must delete nothing on its own. Its default is to delete after 7 days.
+ * The configuration of a topic that Dure creates: unlimited retention instead of Kafka's default of 7 days. Dure keeps
+ * an event until all of Dure's consumer groups have handled it. The broker does not know these groups, so it must
+ * delete nothing on its own.
  */
 export const KEEP_UNTIL_TRIMMED = [
   { name: 'retention.ms', value: '-1' },

@@ -47,8 +47,8 @@ const BATCH_MS = 60_000
 const CHECK_MS = 100
 
 /**
- * Combines the requests that arrive while earlier batches are in flight into one statement. A statement starts after
- * all of its requests were made, so a response is never older than its request.
+ * Batches requests: those that arrive while earlier batches are in flight are sent together as one statement. A request
+ * never joins a statement that has already started, so its response never reflects a state from before the request.
  */
 export class Batches<Request, Response> {
   readonly #options: BatchOptions<Request, Response>

@@ -24,7 +24,8 @@ const parsers: Readonly<Record<number, (text: string) => unknown>> = {
 }
 
 /**
- * The type parsers for the engine's own statements. Those of pg are global, and the application may have replaced them.
- * All other types, including int8, timestamps and arrays, are returned as text.
+ * The type parsers for the engine's own statements. pg's default parsers are not used, because they are global and the
+ * application may have replaced them. Types that are not in `parsers`, including int8, timestamps and arrays, are
+ * returned as text.
  */
 export const columnTypes = { getTypeParser: (oid: number) => parsers[oid] ?? String } as CustomTypesConfig

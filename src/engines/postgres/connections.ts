@@ -33,8 +33,8 @@ interface Query {
 export class Connections {
   readonly #servers: readonly Server[]
   /**
-   * The number of failovers so far. It selects the server that is assumed to be the primary, so each one moves to the
-   * next.
+   * The number of failovers so far. This count selects which of `#servers` is assumed to be the primary, so each
+   * failover moves on to the next server.
    */
   #failures = 0
   /** The durability of commits. It is updated from the primary's settings once the primary has responded. */
@@ -110,7 +110,8 @@ export class Connections {
     { text, values = [], hasEffect = false }: Query,
     tx: SqlTransaction,
   ): Promise<readonly Row[]> {
-    // Even without a response, the statement is part of the transaction if the application commits it later.
+    // If no response arrives, a write's outcome is unknown: the statement may still have run, and then takes effect
+    // when the application commits.
     call.isOutcomeUnknown = hasEffect
     const ended = await call.waitForShared(tx.query(text, [...values]))
     if (ended === undefined) throw call.timeoutError()

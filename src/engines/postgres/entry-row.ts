@@ -16,7 +16,7 @@ export function entryColumns(valueBytesMax: number = limits.valueBytesMax): stri
 
 export const bytesOfHex = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'))
 
-/** Decodes a row of `ENTRY_COLUMNS`. Each call returns arrays of its own. */
+/** Decodes a row of `ENTRY_COLUMNS`. The key and the value are newly allocated on each call. */
 export const storedRow = ({ hexkey, hexvalue, version }: Readonly<Record<string, unknown>>): StoredRow => ({
   key: bytesOfHex(hexkey as string),
   value: bytesOfHex(hexvalue as string),

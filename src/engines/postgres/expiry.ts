@@ -11,11 +11,13 @@ import type { Writes } from './writes.ts'
  */
 const POLL_MS = 500
 const BYSTANDER_POLL_MS = 5_000
-/** The delay between commits while a backlog of expired rows is removed. It leaves the lock to other commits. */
+/**
+ * The delay between commits while a backlog of expired rows is removed, so that other commits can get the write lock.
+ */
 const BACKLOG_POLL_MS = 50
 /**
- * How long a row must be overdue before any client removes it. Until then it is left to the one client elected to do
- * so.
+ * For this long after a row expires, only the expirer (the client elected to remove expired rows) removes it. After
+ * that, any client does.
  */
 const GRACE_MS = 250
 const CALL_MS = 5_000
@@ -41,9 +43,9 @@ export class Expiry {
   #timer: NodeJS.Timeout | undefined
   #pollAtMs = 0
   /**
-   * The next polling interval of a client that is neither the expirer nor its standby. The first interval is halved.
-   * Otherwise each poll would coincide with the periodic poll of the watches that started with the store, and the pool
-   * would open a second connection for it.
+   * The next polling interval, used while this client is neither the expirer (the client that removes expired rows) nor
+   * its standby. The first interval is halved to offset these polls from the periodic poll of the store's watches. If
+   * both ran at the same time, the pool would open a second connection.
    */
   #bystanderPollMs = BYSTANDER_POLL_MS / 2
   #isClosed = false
@@ -59,8 +61,9 @@ export class Expiry {
   }
 
   /**
-   * If the committed transaction wrote rows with a short TTL, polls at the short interval until they have expired. At
-   * its usual interval, this client would notice too late that the client elected to remove them has died.
+   * If the committed transaction wrote rows with a short TTL, polls every `POLL_MS` until they have expired. Normally
+   * an elected client removes expired rows. If that client dies, this one must remove them, and its usual polling
+   * interval is too long to do so on time.
    */
   expect({ operations }: Transaction): void {
     const nowMs = performance.now()
@@ -112,8 +115,8 @@ export class Expiry {
     const leftMs = (row!.left_ms as number | null) ?? Number.POSITIVE_INFINITY
     const isDue = leftMs <= (isExpirer ? 0 : -GRACE_MS)
     if (isDue && !this.#isClosed) await this.#writes.expireDue(new Call(CALL_MS))
-    // A commit removes a limited number of rows. If rows are overdue by more than the polling interval explains, there
-    // may be a backlog.
+    // Poll again soon if rows expired more than two polling intervals ago. That suggests a backlog, because each commit
+    // removes only a limited number of rows.
     if (isExpirer && leftMs < -2 * POLL_MS) return BACKLOG_POLL_MS
     if (isExpirer && !isDue) return Math.min(leftMs + 1, POLL_MS)
     if (this.#rank !== null || startMs < this.#standByUntilMs) return POLL_MS

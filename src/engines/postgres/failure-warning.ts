@@ -2,7 +2,10 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Connections } from './connections.ts'
 import { explainPrivileges } from './schema/migration.ts'
 
-/** Reports the permanent failure of a background statement once, and again only after the statement has succeeded. */
+/**
+ * Warns when a background statement fails with a permanent error. Repeated failures are not reported until the
+ * statement has succeeded in between.
+ */
 export class FailureWarning {
   readonly #connections: Connections
   readonly #consequence: string

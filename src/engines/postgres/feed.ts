@@ -107,8 +107,9 @@ export class Feed {
   }
 
   /**
-   * Waits for the next changes, through restarts of the server. Rejects with `compacted` if some are no longer kept. The
-   * first call for a reader validates its position: it resolves after one read, and rejects on any error.
+   * Waits for the next changes, even across server restarts. Rejects with `compacted` if some of the changes are no
+   * longer retained. A reader's first call (`isFirst`) validates the reader's position, so it resolves after one read
+   * and rejects on any error.
    */
   next(reader: Reader, isFirst = false): Promise<readonly FeedChange[]> {
     return new Promise((resolve, reject) => {

@@ -41,7 +41,7 @@ export class Listener {
     return this.#client !== undefined
   }
 
-  /** Starts to listen, unless it does so already or has failed recently. */
+  /** Starts to listen for notifications. Does nothing if already listening, or if an attempt has failed recently. */
   async connect(): Promise<void> {
     if (this.isListening || this.#isBusy || this.#isClosed || performance.now() < this.#connectAtMs) return
     this.#isBusy = true
@@ -104,8 +104,8 @@ export class Listener {
   }
 
   /**
-   * Whether a server session belongs to this connection alone. A pooler in transaction mode would leave the LISTEN on a
-   * session that serves other clients, where it cannot be undone, so this is checked first.
+   * Whether this connection has a server session to itself, which must be checked before LISTEN. A connection pooler in
+   * transaction mode would leave the LISTEN on a session that serves other clients, where it cannot be undone.
    */
   async #hasOwnSession(call: Call, client: Client): Promise<boolean> {
     const marked = `select pg_backend_pid() as pid, '${this.channel}'`

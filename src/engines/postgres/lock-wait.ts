@@ -1,8 +1,8 @@
 import type { Call } from '../core/call.ts'
 
 /**
- * A call stops waiting for the write lock this long before its deadline, at most. That leaves time for the server's
- * response, from which the call learns that nothing was written.
+ * The maximum time reserved before a call's deadline for the server's response. The wait for the write lock ends early
+ * by the reserved time, so that the call can still learn that nothing was written.
  */
 const RESPONSE_MS_MAX = 250
 const RESPONSE_SHARE = 0.2

@@ -20,9 +20,9 @@ interface RangeSources {
 }
 
 /**
- * Reads a range that fits in a page with one statement. A longer one is read through a cursor, whose transaction stays
- * open until the caller has finished. Separate statements could not page it: the table keeps no old versions of rows, so
- * they could not return one snapshot while the range is being written.
+ * Reads a key range from one snapshot. A range that fits in one page takes a single statement. A longer range is read
+ * through an SQL cursor, whose transaction stays open until the caller has finished. Paging with separate statements
+ * would not give one snapshot during concurrent writes, because the table keeps no old versions of rows.
  */
 export async function* readRange(
   { connections, writes, snapshots, shortRanges }: RangeSources,
@@ -67,7 +67,8 @@ export async function* readRange(
     return
   }
   const snapshot = await calls.run(options, (call) => snapshots.begin(call))
-  // The timeout applies to each statement, so a slow consumer is allowed and a silent server is not.
+  // Apply the timeout to each statement and not to the whole scan, so that an unresponsive server causes a timeout but
+  // a slow consumer does not.
   const ask = (query: string, given?: unknown[]) =>
     calls.run(options, (call) => snapshot.query(call, query, given))
   try {

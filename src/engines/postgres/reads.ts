@@ -18,8 +18,8 @@ type Keys = readonly Uint8Array[]
 interface Found {
   readonly stored: Stored[]
   /**
-   * Whether an application's SQL transaction has committed a write to one of the keys that Dure has not applied yet. If
-   * so, `stored` is out of date.
+   * Whether one of the keys has a staged write: a write that an application's SQL transaction has committed but Dure
+   * has not applied yet. If so, `stored` is out of date.
    */
   readonly isStaged: boolean
 }

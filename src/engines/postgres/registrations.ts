@@ -23,7 +23,7 @@ export interface WatchedRange {
   readonly range: KeyRange
   watchCount: number
   unwatchedAtMs: number
-  /** Whether notifications are wanted for this range. They are once one of its watches has had to wait for a change. */
+  /** Whether notifications are wanted for this range. Set when one of its watches first has to wait for a change. */
   isWanted: boolean
   /** Whether the range is registered on the server, so that commits which change it send a notification. */
   isRegistered: boolean
@@ -53,8 +53,8 @@ export class Registrations {
   readonly #sent = new Set<number>()
   #lastId = 0
   /**
-   * Incremented whenever the listener connects or disconnects. A registration counts only if this has not changed since
-   * it was sent.
+   * Incremented whenever the listener connects or disconnects. A range's registration is valid only if the generation
+   * has not changed since the registration was sent.
    */
   #generation = 0
   #isSending = false

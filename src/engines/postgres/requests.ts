@@ -32,8 +32,9 @@ export function encodeRequest({
 }
 
 /**
- * The name under which an idempotency key is stored. PostgreSQL's text cannot contain NUL, and the database's encoding
- * may lack other characters. With `decode`, the server stores the plain key if it can: see `idempotency_name`.
+ * Returns the name under which an idempotency key is stored. A key with NUL or non-ASCII characters is sent in base64,
+ * because PostgreSQL's text cannot contain NUL and the database's encoding may lack other characters. `decode` asks the
+ * server to store the original key if its encoding allows: see `idempotency_name`.
  */
 function nameOf(idempotencyKey: string): { readonly name: string; readonly decode?: true } {
   const encoded = (): string => `base64:${base64(utf8(idempotencyKey))}`

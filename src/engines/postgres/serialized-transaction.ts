@@ -4,10 +4,11 @@ import type { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 
 /**
- * A placeholder among a statement's parameters. It is replaced by the transaction id that the previous statement
- * returned while this one was queued, or by null. The application's ROLLBACK can overtake a queued statement, which
- * would then be autocommitted. So a statement that writes compares this id with its current transaction id, and does
- * nothing if they differ.
+ * A placeholder parameter for the id of the transaction in which a statement expects to run. If the statement was
+ * queued behind another, the placeholder is replaced by the transaction id that the other returned; otherwise by null.
+ *
+ * The application's ROLLBACK can overtake a queued statement, which would then be autocommitted. So a statement that
+ * writes compares the expected id with its current transaction id, and does nothing if they differ.
  */
 const EXPECTED_XID = Symbol('expected transaction id')
 

@@ -43,9 +43,9 @@ export async function openServers(options: EngineOptions): Promise<readonly Serv
 }
 
 /**
- * Borrows a client of the application's pool for one statement at a time, and never waits for one: every client may be
- * in a transaction that is itself waiting for Dure. While the pool is exhausted, a small reserve with the same settings
- * is used.
+ * Borrows a client from the application's pool for one statement at a time. If that pool is exhausted, it uses a small
+ * reserve pool with the same settings. Waiting for a free client could deadlock, because every client may be in a
+ * transaction that is itself waiting for Dure.
  */
 function borrowedServer(pool: Pool): Server {
   const own: PoolConfig = {

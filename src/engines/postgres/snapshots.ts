@@ -19,8 +19,8 @@ export interface Snapshot {
 
 /**
  * Provides the read-only transactions in which ranges longer than one page are scanned, and reuses their connections.
- * These connections are separate from the pool for other statements, so that long scans cannot use up the pool and
- * block the reads and commits that their own loop bodies make.
+ * These connections are separate from the main pool. Otherwise long scans could use up the pool, and block the reads
+ * and commits that their callers make while iterating.
  */
 export class Snapshots {
   readonly #connections: Connections

@@ -27,7 +27,10 @@ const CALL_MS = 5_000
 export class Staging {
   readonly #connections: Connections
   readonly #writes: Writes
-  /** For the id of each transaction whose rows may still be staged, the time at which it last staged one. */
+  /**
+   * The transactions whose staged writes may not have been applied yet. Maps each transaction id to the time at which
+   * the transaction last staged a write.
+   */
   readonly #followed = new Map<string, number>()
   #emptyPolls = 0
   #isPolling = false
@@ -104,8 +107,8 @@ export class Staging {
       this.#isPolling = false
       this.#schedulePoll()
     }
-    // The timer need not keep the process alive: if it exits, another process applies the staged writes when it next
-    // polls for expired rows.
+    // The timer need not keep this process alive. If the process exits, another process applies the staged writes at
+    // its next poll for expired rows.
     this.#timer = setTimeout(() => void poll(), backoffMs(POLL_BACKOFF, this.#emptyPolls++)).unref()
   }
 

@@ -134,9 +134,9 @@ export class Writes {
     const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
-    // The server normally stores each batch's number to deduplicate retries. It may skip that write for a batch of only
-    // claims that find no rows, unless the number is needed to reject a delayed duplicate of this batch or an earlier
-    // one.
+    // The server normally records each batch's number to deduplicate retries, but skips that write if a batch has only
+    // claims and they find no rows. Force the write if the number is needed to reject a delayed duplicate of this batch
+    // or an earlier one.
     const mustRecord = this.#mayHaveStrayBatch || sent.some(({ isClaim }) => !isClaim)
     if (sent.length > 0) this.#mayHaveStrayBatch = true
     const number = ++this.#batchNumber
@@ -167,8 +167,9 @@ export class Writes {
         continue
       }
       call.problem = blockedBy(result.holder)
-      // The lock wait timed out. Put the requests back in the queue only if no earlier attempt may have been applied.
-      // Otherwise keep resending the same batch number, which is the only way to find out.
+      // The lock wait timed out. If no earlier attempt can have been applied, put the requests back in the queue.
+      // Otherwise keep resending the batch under the same number, which is the only way to learn whether it was
+      // applied.
       if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
     }
   }

@@ -101,7 +101,8 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     const { post } = await mount(framework)
     expect((await post(JOBS, '{"data":9007199254740993}')).status).toBe(400)
     expect((await post(JOBS, `{"data":${'['.repeat(20_000)}${']'.repeat(20_000)}}`)).status).toBe(400)
-    // The server may close the connection while the client is still sending.
+    // Accept a failed request as well as a 413, because the server may close the connection while the client is still
+    // sending.
     const tooLarge = await post(JOBS, JSON.stringify({ data: 'x'.repeat(BODY_BYTES_MAX) })).catch(
       () => undefined,
     )

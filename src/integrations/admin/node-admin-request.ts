@@ -39,9 +39,9 @@ export async function* expressBody(
 }
 
 /**
- * Parsed numbers above `Number.MAX_SAFE_INTEGER` are rejected because they may be rounded identifiers, but only below
- * this limit. From here on JavaScript writes numbers with an exponent, and no client sends such a number as an
- * identifier.
+ * The size from which JavaScript writes numbers with an exponent. Parsed numbers between `Number.MAX_SAFE_INTEGER` and
+ * this limit are rejected, because they may be identifiers that the body parser has rounded. Larger numbers are
+ * accepted, because no client sends them as identifiers.
  */
 const INTEGER_NOTATION_MAX = 1e21
 

@@ -48,8 +48,8 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   ],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
-  // A sharded database also needs the status rows of all databases: each shard is a replicated database, and reports
-  // its servers in a row named after its address.
+  // The role for a sharded database also covers the status rows of all databases. Each shard is itself a replicated
+  // database, whose status row is named after the shard's address and not after `name`.
   '+shards': (name, access) => [
     rowsOf('+lock', `databases/${name}`, access),
     rowsOf('+database', '*', access),
@@ -68,6 +68,7 @@ function versionsOf(name: string, access: Access): Permission {
   const isPrefix = name.endsWith('*')
   const prefix = isPrefix ? name.slice(0, -1) : name
   const range = prefix === '' ? { from: utf8('a'), to: utf8('{'), access } : keysWithPrefix(prefix, access)
-  // The key range already checks the prefix, so the pattern only skips that many characters.
+  // The key range already checks the prefix, so the regular expression skips the prefix's characters and checks only
+  // the version suffix.
   return { ...range, keyspaces: new RegExp(`^.{${prefix.length}${isPrefix ? ',' : ''}}-v\\d+$`) }
 }

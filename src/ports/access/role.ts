@@ -64,8 +64,8 @@ export function rolesOf(names: readonly string[]): readonly Role[] {
       return []
     }
   })
-  // For compatibility, treat a user who has `publisher:*` and may join the outbox relay's election as also having
-  // `writer:+outbox/*`. Relays were configured with those two roles before that single role was enough.
+  // For compatibility, also grant `writer:+outbox/*` to a user who has `publisher:*` and may join the outbox relay's
+  // election. In earlier releases, relays were configured with those two permissions.
   const election = utf8(`+election\0${RELAY_ELECTION}\0`)
   const isRelay =
     names.includes('publisher:*') &&
@@ -118,8 +118,8 @@ const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
  * block stores under a name (`+saga/trip`).
  */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
-  // Grant access to a keyspace's secondary index rows only with a pattern that covers the whole keyspace, because they
-  // reveal values from all of it.
+  // A keyspace's secondary index rows reveal values from the whole keyspace, so only a pattern that covers the whole
+  // keyspace grants access to them.
   const indexRows = (prefix: string): Permission[] =>
     access === 'watch' ? [] : [keysWithPrefix(`${INDEX_KEYSPACE}\0${prefix}`, access)]
   if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...indexRows('')]

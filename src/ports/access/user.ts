@@ -28,7 +28,7 @@ export type RedactedUser = Omit<User, 'fingerprint' | 'secret'>
 
 export const redactUser = ({ fingerprint: _, secret: __, ...rest }: User): RedactedUser => rest
 
-/** Key prefix of the user rows. It is not a valid keyspace name. */
+/** Key prefix of the user rows. `+user` is not a valid keyspace name, so it cannot collide with application data. */
 export const USERS = '+user\0'
 
 export function userKey(name: string): Uint8Array {

@@ -43,8 +43,8 @@ export interface EventLog {
   trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void>
 
   /**
-   * Returns the rules by which the log deletes a topic's events without a `trim`, or undefined if the topic does not
-   * exist. The method is undefined if the log never does that.
+   * Returns the rules by which the log deletes a topic's events automatically, or undefined if the topic does not
+   * exist. A log that deletes events only on `trim` omits this method.
    */
   readonly retention?: ((topic: string) => Promise<LogRetention | undefined>) | undefined
 
@@ -97,9 +97,10 @@ export interface ReadLogOptions {
   readonly to?: LogPosition | undefined
   readonly signal?: AbortSignal | undefined
   /**
-   * Called, and awaited, when the reader has passed offsets that hold no events, such as Kafka's transaction markers,
-   * unless an event's `nextOffset` already skips them. It receives the last such offset. A reader that stores its
-   * position must advance it past that offset, or it will get `compacted` once the log deletes these empty offsets.
+   * Called and awaited when the reader passes a gap: offsets that hold no events, such as Kafka's transaction markers.
+   * `last` is the gap's last offset. A gap that an event's `nextOffset` already skips is not reported. A reader that
+   * stores its position must advance that position past `last`, or reading fails with `compacted` once the log deletes
+   * the gap.
    */
   readonly onGap?: ((last: EventPlace) => unknown) | undefined
 }

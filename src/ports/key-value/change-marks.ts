@@ -35,8 +35,8 @@ export class IndexKeys {
   readonly entryPrefix: Uint8Array
   readonly rowPrefix: Uint8Array
   /**
-   * The key prefix of the change marks, each of which says that one row must be reindexed. The prefix alone is the key
-   * of the mark that says that all rows must be.
+   * The key prefix of the change marks. Each mark requests the reindexing of one row, except that a mark whose key is
+   * the bare prefix requests the reindexing of all rows.
    */
   readonly markPrefix: Uint8Array
   readonly synced: Uint8Array

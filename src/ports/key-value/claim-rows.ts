@@ -16,16 +16,16 @@ const ROWS_MAX = limits.commitOperationsMax / 2 - 1
 /** Lower bound on the page size, so that a run of skipped rows does not cost one request per row. */
 const PAGE_ROWS_MIN = 16
 /**
- * After losing its rows to a competing claim, a claim backs off for up to this many times the duration of its attempt.
- * That leaves room for a dozen competitors at any latency. The backoff does not grow with further conflicts, because
- * that would favour the newest claims.
+ * The maximum backoff of a claim that lost its rows to a competing claim, as a multiple of the failed attempt's
+ * duration. That leaves time for about a dozen competitors, whatever the store's latency. The backoff does not grow
+ * with further conflicts, because that would favour the newest claims.
  */
 const BACKOFF_ATTEMPTS = 32
 const BACKOFF_MS_MAX = 500
 /**
- * After a claim has lost all its rows to competing claims this many times, it reads `READ_AHEAD` times as many rows as
- * it needs. After its next conflict it can then commit spare rows at once, while its competitors still have to read.
- * This keeps it from starving.
+ * The number of times that a claim may lose all its rows to competing claims before it starts to read `READ_AHEAD`
+ * times as many rows as it needs. The spare rows prevent starvation: after the next conflict, this claim can commit
+ * them at once, while its competitors must read again.
  */
 const LOSSES_BEFORE_READ_AHEAD = 2
 const READ_AHEAD = 4
@@ -138,8 +138,8 @@ async function read(
 }
 
 /**
- * Concatenates the rows read from each source of a selection, and stops after the first source that was not read to its
- * end. Its unread rows must be claimed before those of later sources.
+ * Concatenates the rows read from each source (key range) of a selection. Stops after the first source that was only
+ * partly read, because that source's unread rows must be claimed before any rows of later sources.
  */
 function joined(sources: readonly Candidates[]): Candidates {
   const last = sources.findIndex(({ isComplete }) => !isComplete)
@@ -200,8 +200,8 @@ async function move(
 }
 
 /**
- * Returns the rows that another client has taken since they were read, which are those that no longer exist. Returns
- * undefined if there are none, or if a row was rewritten; the caller must then read the rows again.
+ * After a failed commit, returns the rows that no longer exist because another client has claimed them. Returns
+ * undefined if no row is missing, or if a row was rewritten; the caller must then read the rows again.
  */
 function takenRows(rows: readonly StoredRow[], found: readonly Version[]): Set<StoredRow> | undefined {
   const taken = new Set<StoredRow>()
@@ -213,8 +213,9 @@ function takenRows(rows: readonly StoredRow[], found: readonly Version[]): Set<S
 }
 
 /**
- * Chooses the rows of one commit. The selections take turns, so that a backlog in one does not use up the commit. Only
- * the first row may exceed `claimBytesMax`, which keeps the commit below etcd's request limit of 1.5 MiB.
+ * Chooses the rows that one commit moves. Rows are taken from the selections round-robin, so that one selection's
+ * backlog cannot fill the commit. The first row is always taken, and further rows only while the total is within
+ * `claimBytesMax`. This keeps the commit below etcd's request limit of 1.5 MiB.
  */
 function choose({ selections }: ClaimRequest, candidates: readonly Candidates[]): Candidates['rows'][] {
   const counts = candidates.map(() => 0)
@@ -234,8 +235,8 @@ function choose({ selections }: ClaimRequest, candidates: readonly Candidates[])
 }
 
 /**
- * Sleeps for `delayMs`, but resolves early at the call's deadline or when its signal aborts. It never throws; the
- * claim's next request does.
+ * Sleeps for `delayMs`, but resolves early at the call's deadline or when the signal aborts. It never rejects: the
+ * claim's next request reports the timeout or abort.
  */
 function pause(runtime: ClaimRuntime, delayMs: number, { signal, timeoutMs }: CallOptions): Promise<void> {
   if (signal?.aborted) return Promise.resolve()

@@ -51,8 +51,8 @@ export interface ClaimedRow {
 export interface Selected {
   readonly rows: readonly ClaimedRow[]
   /**
-   * False only if no claimable row is left in the selection's ranges. A store may move fewer rows than `limit`, but a
-   * request always moves at least one row if any is claimable.
+   * Whether claimable rows may remain in the selection's ranges; false means that none do. A store may move fewer rows
+   * than `limit`, but a request always moves at least one row if any is claimable.
    */
   readonly mayHaveMore: boolean
 }

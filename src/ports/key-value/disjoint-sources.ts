@@ -40,7 +40,10 @@ function conflictOf(one: ClaimSource, other: ClaimSource): { found: string; advi
   return undefined
 }
 
-/** Whether the two are equal or one begins with the other. Compares from the end, where prefixes tend to differ. */
+/**
+ * Whether one byte array starts with, or equals, the other. Compares backwards, because key prefixes tend to differ at
+ * the end.
+ */
 function areNested(one: Uint8Array, other: Uint8Array): boolean {
   for (let i = Math.min(one.length, other.length) - 1; i >= 0; i--) if (one[i] !== other[i]) return false
   return true

@@ -52,9 +52,9 @@ export interface KeyValueStore extends AsyncDisposable {
   getMany?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 
   /**
-   * Performance hint: returns true if it is cheaper to batch unrelated reads or commits of this key into one call, and
-   * the batched requests cannot block each other. `transact` and `lock` then batch the requests that start at the same
-   * time. A store that omits this method is treated as returning false.
+   * Performance hint: returns true if reads and commits of this key are cheaper when batched with unrelated ones into
+   * one call, and the batched requests cannot block each other. `transact` and `lock` then batch the requests that
+   * start at the same time. A store that omits this method is treated as returning false.
    */
   prefersSharedCalls?(key: Uint8Array): boolean
 
@@ -89,14 +89,16 @@ export interface KeyValueStore extends AsyncDisposable {
   update?(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written>
 
   /**
-   * Returns the highest number of replicas that a key of a leaderless or primary keyspace currently has, as seen by one
-   * node. In a small cluster this is less than the keyspace's `copies`. Only Dure clusters implement this method.
+   * For a leaderless or primary-replica keyspace, returns the highest number of replicas that any key currently has, as
+   * seen by one node. In a small cluster this is less than the keyspace's `copies`. Only Dure clusters implement this
+   * method.
    */
   replicas?(keyspace: string, options?: CallOptions): Promise<number>
 
   /**
-   * Asks the nodes to start removing the data of a keyspace that was created with settings. Applications call
-   * `dure.deleteKeyspace` and `dure.clearKeyspace`, which also wait for the end. Only Dure clusters implement this method.
+   * Asks the nodes to start removing the data of a keyspace that has its own replication settings. Applications call
+   * `dure.deleteKeyspace` or `dure.clearKeyspace` instead, which also wait for the removal to finish. Only Dure
+   * clusters implement this method.
    */
   removeKeyspace?(request: KeyspaceRemovalRequest, options?: CallOptions): Promise<KeyspaceRemovalStatus>
 
@@ -136,12 +138,12 @@ export interface KeyValueStore extends AsyncDisposable {
   claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
 
   /**
-   * Finds the rows of a keyspace that were written without updating its secondary indexes, and writes a change mark for
-   * each, so that it gets reindexed. Only a store without `guarantees.changeTracking` needs this. Index reads call it
-   * before they read the marks. Only etcd implements this method.
+   * Finds the rows of a keyspace that were written without updating its secondary indexes, and writes a change mark (a
+   * request to reindex) for each. Index reads call this method before they read the marks. Only a store without
+   * `guarantees.changeTracking` needs it, and only etcd implements it.
    *
-   * Guarantee: when it resolves, every row whose last put preceded the call, followed the creation of the first index,
-   * and did not maintain the indexes has been marked. Deleted rows are not marked.
+   * Guarantee: once the call resolves, a row is marked if its last put did not update the indexes. This covers the puts
+   * between the creation of the first index and the start of the call. Deleted rows are not marked.
    */
   syncChangeMarks?(keyspace: string, options?: CallOptions): Promise<void>
 
@@ -205,14 +207,14 @@ export interface WriteOptions extends SessionOptions {
   /** Applies the write only if the key has this version (compare-and-set). See `put`. */
   readonly ifVersion?: Version
   /**
-   * Deduplicates retries, including those from another process: writes with the same key are applied at most once. The
-   * key has 1 to 128 characters. If the `ifVersion` comparison failed, the next attempt may reuse the key with a
-   * different value and version.
+   * Deduplicates retries, including those from another process: writes with the same idempotency key (1 to 128
+   * characters) are applied at most once. If the `ifVersion` comparison failed, the next attempt may reuse the
+   * idempotency key with a different value and version.
    */
   readonly idempotencyKey?: string | undefined
   /**
    * Number of nodes (2 to 7, including the primary) that must have this write on disk before it is acknowledged. Use it
-   * to require more than the keyspace's setting. It applies to primary and leaderless keyspaces; others throw
+   * to require more than the keyspace's setting. It applies to primary-replica and leaderless keyspaces; others throw
    * `unsupported`. If too few nodes store the write in time, the outcome is `unknown`.
    */
   readonly acknowledge?: number | undefined

@@ -3,8 +3,8 @@ import { DureError } from '../../foundation/errors.ts'
 import type { PrimarySettings } from './primary-settings.ts'
 
 /**
- * Replication settings of a leaderless keyspace. Only a keyspace that was created with settings has any; every other
- * keyspace is replicated by the cluster-wide Raft group.
+ * Replication settings of a leaderless keyspace, chosen when it is created. A keyspace without settings is replicated
+ * by the cluster-wide Raft group.
  */
 export interface KeyspaceSettings {
   readonly copy: 'quorum'
@@ -28,7 +28,7 @@ export type ValueType = 'counter' | 'set'
 /** The advice in the error message when `update` is called on a keyspace that does not hold counters or sets. */
 export const UPDATE_ADVICE = 'update, add and take are for keyspaces created with type counter or set'
 
-/** Key prefix of the rows that store keyspace settings. It is not a valid keyspace name. */
+/** Key prefix of the rows that store keyspace settings. No application keyspace can have this name. */
 const SPACE = '+keyspace\0'
 
 export const settingsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)

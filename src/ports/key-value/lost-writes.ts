@@ -11,7 +11,7 @@ export interface LostWrites {
   readonly recovery?: string
 }
 
-/** Key prefix of the lost-write records. It is not a valid keyspace name. */
+/** Key prefix of the lost-write records. No application keyspace can have this name. */
 const SPACE = '+lost\0'
 
 /**

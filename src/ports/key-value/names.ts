@@ -46,8 +46,8 @@ export const writeNames: Names<WriteOptions> = {
 }
 export const putNames: Names<PutOptions> = { ...expiry, ...writeNames }
 /**
- * The advice given when a plain write is passed the option `holding`. The option must be rejected: if it were ignored,
- * the write would be applied even after the lock was lost.
+ * The advice for a plain write that is given `holding`, the option that fences a transaction with a lock. Plain writes
+ * must reject the option: if it were ignored, the write would be applied even after the lock was lost.
  */
 const HOLDING =
   'only a transaction can be fenced by a lock or leadership; use dure.transact((tx) => tx.put(…), { holding })'
@@ -89,8 +89,8 @@ export const notInCommitOptions: Misplaced = {
 export const comparisonNames: Names<Comparison> = { key: true, version: true }
 export const rangeComparisonNames: Names<RangeComparison> = { rows: true, ...boundNames }
 /**
- * The properties allowed in a put operation. They include `version`, so that a row that was read can be spread into
- * one.
+ * The properties allowed in a put operation. They include `version`, so that callers can spread a row that they have
+ * read into the operation.
  */
 export const putOperationNames: Names<Extract<Operation, { kind: 'put' }>> & { readonly version: true } = {
   kind: true,

@@ -54,8 +54,8 @@ export interface Drain {
 export const DEPARTURES_NAME = '+departures'
 
 /**
- * Part of the message of the retryable error that removing a node returns while its data is still being moved to other
- * nodes. The CLI matches on this text.
+ * Part of an error message that the CLI matches on. Removing a node fails with this retryable error while the node's
+ * data is still being moved to other nodes.
  */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 

@@ -35,20 +35,20 @@ export interface PrimaryPlacement {
   /** Node IDs of the in-sync replicas. Any of them can become the primary. */
   readonly inStep: readonly number[]
   /**
-   * The log position at which each epoch began: after the entry `index`, which belongs to the epoch `after`. It is
-   * recorded when the primary alone acknowledges writes, so that other replicas can tell which of their entries a new
-   * primary did not have.
+   * Where each epoch began in the log: right after the entry at `index`, which was written in the epoch `after`. These
+   * positions are recorded if the primary acknowledges writes without waiting for a replica. They let the other
+   * replicas find the entries that a new primary did not have.
    */
   readonly beginnings: readonly { readonly epoch: number; readonly index: number; readonly after: number }[]
   /**
-   * Set if this replication group is known to start empty. Earlier releases do not set it, and may have left the
-   * keyspace's data in an older group, which the nodes then look for.
+   * Set if this replication group is known to start empty. Otherwise the nodes look for the keyspace's data in an older
+   * group, where an earlier release, which never sets this flag, may have left it.
    */
   readonly hasNoPredecessor?: true
 }
 
 export const COPIES_MAX = 7
-/** Key prefix of the placement rows. It is not a valid keyspace name. */
+/** Key prefix of the placement rows. No application keyspace can have this name. */
 const SPACE = '+primary\0'
 
 export const placementKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
@@ -63,7 +63,7 @@ export const encodePlacement = (placement: PrimaryPlacement): Uint8Array => utf8
 export const decodePlacement = (bytes: Uint8Array): PrimaryPlacement =>
   JSON.parse(text(bytes)) as PrimaryPlacement
 
-/** Returns undefined if the bytes are not valid settings of a primary keyspace. */
+/** Returns undefined if the bytes are not valid settings of a primary-replica keyspace. */
 export function decodePrimarySettings(bytes: Uint8Array): PrimarySettings | undefined {
   try {
     const found = JSON.parse(text(bytes)) as PrimarySettings

@@ -60,8 +60,8 @@ export class OwnWrites implements ReadSession {
   }
 
   /**
-   * Whether the session's reads must go to the leader. That is so once it has run a transaction, because it does not
-   * know the versions that the transaction wrote.
+   * Whether the session's reads must go to the leader. True once the session has run a transaction, because the session
+   * does not know which versions a transaction wrote.
    */
   get needsLeader(): boolean {
     return this.#needsLeader

@@ -33,5 +33,8 @@ export const outboxPauseKey: Uint8Array = utf8('+outbox\0')
 /** Key of the row that holds the ID prefix of this store's two-phase transactions. */
 export const TWO_PHASE_NAME = '+two-phase\0store'
 
-/** Key prefix of the rows that hold the ID prefixes of the stores that this one was restored from. */
+/**
+ * Key prefix of the rows that hold inherited ID prefixes of two-phase transactions: those of the stores from whose
+ * backups this store was restored.
+ */
 export const INHERITED_TWO_PHASE_NAMES = `${TWO_PHASE_NAME}\0`

@@ -34,7 +34,7 @@ export function decodeSplit(bytes: Uint8Array): SplitSettings | undefined {
   }
 }
 
-/** Key prefix of the rows that store partition maps. It is not a valid keyspace name. */
+/** Key prefix of the rows that store partition maps. No application keyspace can have this name. */
 const SPACE = '+partitions\0'
 
 export const partitionsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)

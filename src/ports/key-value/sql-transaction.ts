@@ -26,8 +26,8 @@ export type StagedCommit = Pick<Transaction, 'comparisons' | 'operations'>
 /** The writes that `SqlStaging.stage` attaches to an SQL transaction. */
 export interface StagedCommits {
   /**
-   * Commits that are applied in order if the SQL transaction commits. One whose comparisons fail at that time is
-   * skipped.
+   * Commits that are applied in order if the SQL transaction commits. A commit is skipped if its comparisons fail at
+   * that time.
    */
   readonly commits: readonly StagedCommit[]
   /**

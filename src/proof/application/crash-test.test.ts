@@ -4,7 +4,7 @@ import { type CrashTest, crashTest } from './crash-test.ts'
 import type { TestDure } from './test-dure.ts'
 
 const DAY = 86_400_000
-/** With this option, a test hangs if the virtual clock mistakes a wait for Dure for real I/O. */
+/** `realWaitMs` is a day, so that a test hangs if the virtual clock wrongly treats waiting on Dure as real I/O. */
 const QUICK = { realWaitMs: DAY, pairs: 3 }
 const list = (): string[] => []
 
@@ -15,7 +15,7 @@ const failureOf = <World, Result>(scenario: CrashTest<World, Result>): Promise<s
   )
 const replayOption = (failure: string) => JSON.parse(/only: (.*) }$/.exec(failure)![1]!)
 
-/** One job, whose handler may run at most this many times. */
+/** Builds a crash test that enqueues one job, and checks that its handler runs between 1 and `runsMax` times. */
 const oneJob = (runsMax: number): CrashTest<string[], unknown> => ({
   ...QUICK,
   setup: list,

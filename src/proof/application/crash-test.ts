@@ -21,8 +21,8 @@ const DEFAULTS = { pairs: 20, settleMs: 120_000, timeoutMs: 365 * 86_400_000 } a
  */
 const WRITES_MAX = 1_000
 /**
- * A run with faults may make this many times the writes of the run without faults, plus `WRITES_MAX`, to allow for
- * recovery.
+ * Allows for the extra writes of recovery. The write limit of a run with faults is `WRITES_MAX` plus this factor times
+ * the number of writes in the run without faults.
  */
 const RECOVERY_FACTOR = 10
 

@@ -25,7 +25,10 @@ export interface Interception {
 
 /** The process that a store belongs to. */
 export interface StoreOwner {
-  /** Undefined while the process runs. Otherwise it resolves when the process continues, which a dead one never does. */
+  /**
+   * Undefined while the process runs. If the process is paused, a promise that resolves when it resumes; if the process
+   * is dead, a promise that never resolves.
+   */
   readonly stopped: Promise<void> | undefined
   readonly intercept: ((write: Write) => Interception) | undefined
   /** Called for each request. It may kill the process. */
@@ -176,8 +179,9 @@ export class ProcessStore implements Port.KeyValueStore {
   }
 
   /**
-   * Runs a request, holding it and its response back while the process is paused or dead. Otherwise the request starts
-   * synchronously, so that it validates and copies its arguments before the caller can change them.
+   * Runs a store request. While the process is paused or dead, the request and its response are held back. In a running
+   * process the request starts synchronously, so that its arguments are validated and copied before the caller can
+   * change them.
    */
   async #call<Result>(request: () => Promise<Result>): Promise<Result> {
     const owner = this.#owner

@@ -3,9 +3,9 @@ import { performance } from 'node:perf_hooks'
 
 /** A handler of the application, or the `run` of a crash test, that has not returned yet. */
 interface Activity {
-  /** Whether it cannot continue, because its process is paused or dead. */
+  /** Whether the process that runs this code is paused or dead. */
   readonly isStopped: () => boolean
-  /** The real time at which it last used Dure. */
+  /** The real (not virtual) time at which this code last used Dure. */
   activeAtMs: number
   /**
    * The number of waits in progress that only the store or the virtual clock can end: watches, polls, lock waits and

@@ -54,8 +54,8 @@ export interface RunRecord {
 export interface RunPlan {
   readonly faults: readonly PlannedFault[]
   /**
-   * The descriptions of the writes in the earlier run from which the last fault was chosen. This run must make the same
-   * writes up to that fault, or the scenario is not deterministic.
+   * Descriptions of the writes of the earlier run that this run repeats with one more fault. Up to that fault, both
+   * runs must make the same writes, or the scenario is not deterministic.
    */
   readonly expected: readonly string[]
   readonly writesMax: number
@@ -193,8 +193,8 @@ class ScenarioRun<World, Result> {
       .track(() => this.#apps[app]!(dure, this.#outside), isStopped)
       .catch((cause: unknown) => {
         if (process.isDead) return
-        // The application's start function threw. A real process would exit and be restarted, so do that, but only once
-        // per injected fault. Any further error fails the test.
+        // The application's start function threw. Simulate an exit and a restart, as with a real process. One such exit
+        // is allowed per injected fault, and any further error fails the test.
         if (++this.#exits > this.#injected)
           return this.#fail({ problem: `${app} threw: ${messageOf(cause)}`, cause })
         this.#timeline.add(name, `exits: ${messageOf(cause)}`)

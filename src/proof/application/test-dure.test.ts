@@ -9,7 +9,7 @@ import { TestWorld } from './test-world.ts'
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
 const START = Date.UTC(2030, 0, 1)
 const logger = { warn() {}, error() {} }
-/** With this option, a test hangs if the virtual clock mistakes a wait for Dure for real I/O. */
+/** `realWaitMs` is an hour, so that a test hangs if the virtual clock wrongly treats waiting on Dure as real I/O. */
 const PATIENT = { logger, realWaitMs: HOUR }
 const IMPATIENT = { logger, realWaitMs: 0 }
 

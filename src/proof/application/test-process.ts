@@ -99,8 +99,8 @@ export class TestProcess implements StoreOwner {
   }
 
   /**
-   * The longest time to live among this process's leases. Its locks and claimed jobs stay held for at most this long
-   * after it dies.
+   * The longest TTL among this process's leases. After the process dies, its locks and claimed jobs stay held for at
+   * most this long.
    */
   get leaseMs(): number {
     return Math.max(0, ...[...this.store.leases].map(({ ttlMs }) => ttlMs))
@@ -134,7 +134,7 @@ export class TestProcess implements StoreOwner {
   }
 
   /**
-   * Resumes a paused process. As a real one would, it first continues where it was, and only a moment later notices
+   * Resumes a paused process. Like a real process, it first continues where it stopped, and notices only a moment later
    * that its leases have expired.
    */
   resume(): void {

@@ -10,10 +10,7 @@ const QUIET_MS = 15_000
 interface Scheduled {
   atMs: number
   readonly fire: () => void
-  /**
-   * Set while this timer belongs to a poll that was postponed because the store is unchanged. It is the poll's normal
-   * interval.
-   */
+  /** The normal interval of a poll that was postponed because the store is unchanged. Undefined for any other timer. */
   postponedMs?: number | undefined
 }
 
@@ -50,8 +47,9 @@ export class VirtualClock {
   }
 
   /**
-   * Schedules a poll after `delayMs`. If the store has long been unchanged, postpones it until `dueInMs`, the first
-   * time at which it could find something new, so that idle time can be skipped. See `BlockRuntime.pollTimer`.
+   * Schedules a poll after `delayMs`. If the store has been unchanged for `QUIET_MS`, the poll runs after `dueInMs`
+   * instead, which is the earliest that it could find something new. This lets the clock skip idle time. See
+   * `BlockRuntime.pollTimer`.
    */
   pollTimer(delayMs: number, fire: () => void, dueInMs: number): Timer {
     if (dueInMs <= delayMs || this.nowMs - this.#changedAtMs < QUIET_MS) return this.timer(delayMs, fire)

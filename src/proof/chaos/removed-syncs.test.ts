@@ -4,15 +4,15 @@ import { runCrashCycles } from './testing/crash-cycles.ts'
 import { syncCallSites } from './testing/sync-call-sites.ts'
 
 /**
- * Removes each storage sync in turn, and checks that something breaks. Either data is lost or, if the sync only reduces
- * the work of later syncs, a later batch has to sync its bytes.
+ * The places in the storage code that sync the disk. The tests disable each sync in turn, and check that it was needed:
+ * without it, either data is lost or a later batch of log records has to flush the unsynced bytes.
  */
 const sites = syncCallSites(join(import.meta.dirname, '../..'))
 /** Enough seeds to reach every sync several times. */
 const SEEDS = 40
 /** Seeds that detect a removed sync. If a storage change invalidates them, the test searches for others. */
 const CONVICTING = [1, 2, 7, 24, 47, 57, 211]
-/** A sync whose removal does no harm in this many seeds is unnecessary. */
+/** The maximum number of seeds tried for each disabled sync. If none of them fails, the sync counts as unnecessary. */
 const SEEDS_MAX = 1_500
 
 const seen = new Set<string>()

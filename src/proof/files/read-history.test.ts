@@ -30,7 +30,7 @@ describe('reading a history from a file', () => {
     expect(readHistory(path)).toEqual(history)
     expect(readHistory(pathToFileURL(path))).toEqual(history)
     expect(readHistory([text.slice(0, 999), new TextEncoder().encode(text.slice(999))])).toEqual(history)
-    // A chunk of a few bytes ends inside characters.
+    // Chunks of 3 bytes split multi-byte characters.
     expect(parseHistory(readChunks(path, 3))).toEqual(history)
   })
 

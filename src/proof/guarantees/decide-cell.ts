@@ -15,8 +15,8 @@ export interface Cell extends Finding {
   readonly level: LevelName
   readonly isPromised: boolean
   /**
-   * Whether the result matches what this kind of keyspace promises. False if a promised guarantee was violated, if no
-   * violation of the next stronger one was found, or if the cluster failed.
+   * Whether the result matches what this kind of keyspace promises. False if a promised guarantee was violated, if the
+   * cluster failed, or if a guarantee that is expected to break (`KeyspaceKind.breaks`) was never violated.
    */
   readonly isExpected: boolean
   /** The last seed that was run. */
@@ -25,8 +25,8 @@ export interface Cell extends Finding {
 }
 
 /**
- * How many runs search for a violation of a guarantee that the kind of keyspace does not promise. The guarantee just
- * above the promised ones gets `NEXT_STRONGER_RUNS`, and any other gets `UNPROMISED_RUNS`.
+ * The maximum number of runs that search for a violation of a guarantee that a keyspace does not promise:
+ * `NEXT_STRONGER_RUNS` if the guarantee is one step stronger than the promised ones, and `UNPROMISED_RUNS` otherwise.
  */
 const NEXT_STRONGER_RUNS = 100
 export const UNPROMISED_RUNS = 3

@@ -12,8 +12,8 @@ export interface KeyspaceKind {
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]
   /**
-   * The guarantees just above those in `holds`. Tests must show that each is violated, or that the keyspace rejects the
-   * operations that it needs. Empty if there is no stronger guarantee.
+   * The guarantees that are one step stronger than those in `holds`. For each, tests must show either a violation or
+   * that the keyspace rejects the required operations. Empty if there is no stronger guarantee.
    */
   readonly breaks: readonly LevelName[]
 }

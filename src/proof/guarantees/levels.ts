@@ -27,8 +27,9 @@ export interface Level {
   readonly means: string
   readonly workload: Workload
   /**
-   * Workloads that replace `workload` for some keyspaces: counters and sets, which are changed by `update` instead of
-   * `put`, and keyspaces replicated between two clusters, which assign versions independently.
+   * Replacements for `workload` on keyspaces where it cannot run. Counters and sets need one because they use `update`
+   * instead of `put`. Keyspaces replicated between two clusters (`link`) need one because each cluster assigns its own
+   * versions.
    */
   readonly on?: { readonly [Target in ValueType | 'link']?: Workload }
 }

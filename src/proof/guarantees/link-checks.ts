@@ -25,8 +25,9 @@ export const checkedByValues = (workload: Workload): Workload => ({
 })
 
 /**
- * A workload that checks that no write is lost between two linked clusters. It runs the operations of the `convergence`
- * workload, and checks, as the `links` workload does, that no key ends with a value that its cluster had overwritten.
+ * A workload that checks that no write is lost when two clusters replicate a keyspace to each other. It runs the
+ * operations of the `convergence` workload with the check of the `links` workload: a key's final value must not be one
+ * that a client overwrote after seeing it.
  */
 export const durableOverLink: Workload = {
   ...convergenceLoad,

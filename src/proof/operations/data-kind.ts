@@ -18,7 +18,10 @@ export interface DataKind {
   readonly title: string
   /** Whether the write is acknowledged by a single node, so that the death of that node may lose it. */
   readonly hasSingleReplicaWrites?: boolean
-  /** Whether a correct cluster may show a write late, because of stale reads or because a worker has to process it first. */
+  /**
+   * Whether an acknowledged write may take a while to become visible even in a correct cluster, because reads can be
+   * stale or a worker must process the write first.
+   */
   readonly isEventual?: boolean
   /** The key prefixes of the internal rows that this kind of data exercises, such as `+queue`. */
   readonly spaces?: readonly string[]

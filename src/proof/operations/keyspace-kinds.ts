@@ -30,7 +30,7 @@ const DIGITS_PER_COUNTER = 20
 const keyOf = (id: number): string => `${'adx'[id % 3]}/${id}`
 const isDeleted = (id: number): boolean => id % 5 === 4
 
-/** Every fifth key is deleted again, and must stay deleted. */
+/** Writes and verifies plain values. Every fifth key is deleted right after it is written, and must stay deleted. */
 const values: Access = {
   async write({ dure }, name, id) {
     await dure.keyspace(name).put(keyOf(id), id)

@@ -85,7 +85,7 @@ test.each(SEEDS)('a deleted keyspace returns as any kind without its old data (s
   simulate(seed, seed % 2 === 0 ? 5 : 3, async ({ operator, connect, pause }) => {
     const [admin, stale] = [await connect(), await connect()]
     await forEachKind((kind) => fill(stale, kind, kind.name, OLD.slice(0, 3)))
-    // One node misses writes, so that others hold hints for it.
+    // Make one node miss some writes, so that the other nodes store them for hinted handoff.
     await operator.kill(2)
     await pause(5_000)
     await forEachKind((kind) => fill(stale, { ...kind, create: async () => {} }, kind.name, OLD.slice(3)))
@@ -215,7 +215,7 @@ test.each(SEEDS)(
           const operations = names.map(
             (name) => ({ kind: 'put', key: utf8(`${name}\0${key}`), value: utf8('1') }) as const,
           )
-          // A commit that the deletion interrupts may fail, and must then be atomic all the same.
+          // Ignore errors: deleting the keyspace can make a commit fail. Even a failed commit must be atomic.
           const result = await store.commit({ operations }).catch(() => undefined)
           if (result?.committed) acknowledged.push(key)
           await pause(30)
@@ -260,7 +260,7 @@ test.each(SEEDS)('a keyspace is deleted in the middle of a split (seed %i)', (se
     await fill(application, kind, 'visits', OLD)
     const deleted = dure.deleteKeyspace('visits', call)
     await pause(runtime.random.integer(0, 500))
-    // The split may lose the race, in which case it fails.
+    // Ignore errors: the split fails if the concurrent deletion of the keyspace comes first.
     const split = dure.splitKeyspace('visits', { partition: 1 }).catch(() => undefined)
     await Promise.all([deleted, split])
     await pause(2_000)

@@ -27,7 +27,7 @@ export class Ledger {
     return this.#isAbandoned
   }
 
-  /** Returns a function that forgets the writes acknowledged after this call, as a restore does. */
+  /** Saves the set of acknowledged writes. The returned function rolls back to that set, as restoring a backup does. */
   checkpoint(): () => void {
     const acknowledged = [...this.#acknowledged]
     return () => {
@@ -35,7 +35,7 @@ export class Ledger {
     }
   }
 
-  /** Performs one more write, until it is acknowledged. */
+  /** Performs one more write, and retries until it is acknowledged. */
   async write(application: Application): Promise<void> {
     const deadlineMs = nowMs(application) + PATIENCE_MS
     while (!this.#isAbandoned) {

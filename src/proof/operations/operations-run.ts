@@ -19,9 +19,9 @@ export const operationNames = [
 export type OperationName = (typeof operationNames)[number]
 
 /**
- * Whether `operation` is allowed to lose this kind of data, provided that it reports the loss. That is so only if all
- * nodes that held the data may have died. It never applies to the default keyspace and the building blocks stored in it
- * (queues, topics, …), which every node replicates.
+ * Whether `operation` is allowed to lose this kind of data, provided that it reports the loss. A loss is allowed only
+ * if all nodes that held the data may have died. Every node replicates the default keyspace and the building blocks
+ * stored in it (queues, topics, …), so those must never be lost.
  */
 export const mayLose = (operation: OperationName, kind: DataKind): boolean =>
   operation === 'recover'

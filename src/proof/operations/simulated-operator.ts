@@ -31,7 +31,10 @@ const call = { timeoutMs: 60_000 }
 /** How long a backup waits for unavailable partitions. An incomplete backup then continues without them. */
 const BACKUP_TIMEOUT_MS = 10_000
 const POLL_MS = 100
-/** Frequent flushes and a short log, so that new nodes receive snapshots and restarts read tables. */
+/**
+ * Storage settings that flush often and keep little of the log. New nodes must then catch up from snapshots, and
+ * restarted nodes must load their state from the flushed tables.
+ */
 const smallStorage = { flushIntervalMs: 500, logKeepBytes: 4_096 }
 
 /** Runs the operator's commands on a simulated cluster, by calling the same engine functions as the CLI. */

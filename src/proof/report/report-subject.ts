@@ -13,7 +13,7 @@ export interface ReportSubject {
   readonly operations: readonly ReportOperation[]
   /** The time of the first event. All times on the page are relative to it. */
   readonly startMs: number
-  /** The operation that an event began or ended. */
+  /** Returns the operation whose call or completion is the event with this index. */
   readonly operationOf: (event: number) => ReportOperation | undefined
 }
 

@@ -56,8 +56,8 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
 }
 
 /**
- * Throws `invalid` unless the run was recorded by `dure test`. The workload name cannot show this, because a user's own
- * service test may have the same name as a built-in workload.
+ * Throws `invalid` unless the run was recorded by `dure test`. This looks at `checkCommand` and not at the workload
+ * name, because a user's own service test may have the same name as a built-in workload.
  */
 function requireOurs({ checkCommand, name }: TestSetup, directory: RunDirectory): void {
   if (checkCommand?.startsWith('dure test --check') === true) return

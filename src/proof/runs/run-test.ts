@@ -125,8 +125,8 @@ async function load(
   const events: HistoryEvent[] = []
   const judge = async (): Promise<CheckResult> => {
     await files.close()
-    // A Ctrl-C during the check aborts it. If the first Ctrl-C already ended the load, the check must listen for the
-    // second one (`killed`).
+    // Choose the signal through which the next Ctrl-C aborts the check. If a first Ctrl-C has already ended the load,
+    // that is the signal for the second Ctrl-C (`killed`).
     const signal = interrupted.aborted ? killed : interrupted
     return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }

@@ -18,8 +18,8 @@ import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 const LONG_TTL_MS = 5 * 60_000
 
 /**
- * Converts a key to a string that is unique to it. Keys of index entries are not valid UTF-8, so their bytes are
- * appended; otherwise different keys could decode to the same string.
+ * Converts a key to a string, with distinct strings for distinct keys. If the key is not valid UTF-8, as with index
+ * entries, decoding loses information, so the key's byte values are appended.
  */
 export function keyText(key: Uint8Array): string {
   const decoded = text(key)
@@ -59,9 +59,9 @@ export class UnexpectedStep extends Error {
 }
 
 /**
- * A simple reference implementation of the state machine, which keeps rows, leases and times in maps and
- * scans them all for expiry. It receives each command in order with its result and changes, and throws if
- * they do not follow from the command. It learns from the result whether a command is a retry.
+ * A simple reference implementation of the state machine. It keeps rows, leases and times in maps, and scans them all
+ * for expiry. It receives each command in order, with the real state machine's result and changes, and throws if those
+ * do not follow from the command. To recognize a retried command, it relies on the real result.
  */
 export class ExpectedState {
   readonly rows = new Map<string, ExpectedRow>()
@@ -78,8 +78,9 @@ export class ExpectedState {
   /** Expired leases that still have keys. */
   readonly #over = new Set<LeaseId>()
   /**
-   * The number of expired leases that this model dropped in recent log entries. The real state machine limits the
-   * expiries per entry, and these leases may still count against its limit in the next entry.
+   * The number of expired leases that this model has dropped but the real state machine may still have to remove. The
+   * real state machine performs a limited number of expiries per log entry, so these leases may use up part of the next
+   * entry's limit.
    */
   #carried = 0
 
@@ -183,7 +184,8 @@ export class ExpectedState {
       const isDue = this.#isDue(row)
       const isEnded = row.lease !== undefined && row.lease === ending
       if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its expiry`)
-      // Count the row as expired even if this entry also ends its lease, because expiry may have removed it first.
+      // Count a due row towards the limit on expiries even if this log entry also ends the row's lease, because the row
+      // may have expired first.
       if (isDue) expired++
       if (isDue && row.lease === undefined) this.#events.keyExpired(key, row)
       this.#drop(key, row)

@@ -5,8 +5,8 @@ import { FrameSplitter } from './frame-splitter.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
 /**
- * The HTTP/2 flow-control windows. They are large enough that etcd normally never waits for them. The stream
- * window applies backpressure for a slow watcher.
+ * The sizes of the HTTP/2 flow-control windows, large enough that etcd can normally send without pausing. If a watch's
+ * consumer is slow, its stream's window fills up and applies backpressure to etcd.
  */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 16 << 20

@@ -19,9 +19,11 @@ const HANDSHAKE_TIMEOUT_MS = 2_000
 const HANDSHAKE_TIMEOUT_MS_MAX = 16_000
 
 /**
- * Manages one store's connections to etcd: one per member, of which one is in use, plus extra connections for
- * long-lived streams if a member allows few streams per connection. Before a new connection is used, it logs in and
- * verifies that it reaches the same cluster, with the same data, as the store's first connection did.
+ * Manages one store's connections to etcd. There is at most one main connection per member, and requests use one of
+ * them at a time. If a member allows few streams per connection, extra connections carry the long-lived streams.
+ *
+ * Before using a new connection, this class logs in and verifies that the connection reaches the same cluster, with the
+ * same data, as the store's first connection did.
  */
 export class Connections {
   readonly #options: EtcdOptions
@@ -116,7 +118,10 @@ export class Connections {
     }
   }
 
-  /** Prefers other members after a failure on this connection. The connection stays open if it answers a ping. */
+  /**
+   * Switches to the next etcd member after a failure on this connection. The failed connection stays open if its member
+   * answers a ping.
+   */
   failOver(connection: Connection): void {
     connection.checkLiveness()
     const inUse = this.#inUse
@@ -152,8 +157,8 @@ export class Connections {
   async #connectToAny(): Promise<Connection> {
     let wrong: DureError | undefined
     const problems: string[] = []
-    // Read the timeout once for this round of members. It doubles whenever it is exceeded, and a member that does not
-    // respond must not lengthen the wait for the next one.
+    // Use the same timeout for every member in this loop. `#handshakeTimeoutMs` doubles after each timeout, and one
+    // unresponsive member must not lengthen the wait for the next member.
     const timeoutMs = this.#handshakeTimeoutMs
     for (let tries = 0; tries < this.#endpoints.length; tries++) {
       const endpoint = this.#endpoints[this.#current]!

@@ -16,8 +16,8 @@ import { type CallResult, grpc } from './grpc-status.ts'
 export interface Identity {
   readonly clusterId: string
   /**
-   * An id that the first client to connect stores in etcd, so it changes if the data is wiped. Empty if this etcd user
-   * may not write it.
+   * The id of the cluster's data. The first client to connect stores it in etcd, so the id changes if the data is
+   * wiped. Empty if the etcd user lacks permission to write it.
    */
   readonly history: string
 }

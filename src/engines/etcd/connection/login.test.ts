@@ -39,7 +39,7 @@ test('a login that outlasts the first attempt is given more time, and is started
   fake.orders.push(...Array.from({ length: 100 }, () => ({ afterMs: 2_500 })))
   await readMany(store)
   expect(fake.logins).toBe(2)
-  // Repeat the test on a connection that stays open.
+  // Force another slow login, this time on the connection that is already open.
   fake.forgetTokens()
   await readMany(store)
   expect(fake.logins).toBeLessThanOrEqual(4)

@@ -12,8 +12,8 @@ export interface Grant {
 }
 
 /**
- * A random lease id below 2^48, so that it fits in a number. It is never 0, because etcd would then choose
- * the id, and a retry could not be recognized.
+ * Returns a random lease id, below 2^48 so that it fits in a number. The id is never 0, because 0 asks etcd to choose
+ * an id, and etcd could then not recognize a retried grant.
  */
 const randomId = (): number => randomBytes(6).readUIntBE(0, 6) || 1
 

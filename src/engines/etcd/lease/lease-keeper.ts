@@ -19,7 +19,7 @@ export interface KeptLease {
   check(): void
   /** Stops the keep-alives without revoking the lease. */
   stop(): void
-  /** Sends one keep-alive now. Resolves to false if the lease is gone or may be. */
+  /** Sends one keep-alive now. Resolves to false if the lease has ended or may have expired. */
   renew(): Promise<boolean>
 }
 
@@ -49,8 +49,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Starts to send keep-alives for a lease. Calls `lost` once when the lease is gone or may be, which is before etcd
-   * can expire it if both clocks run at the same rate.
+   * Starts to send keep-alives for a lease. Calls `lost` once, when the lease has ended or may have expired. If the
+   * local clock and etcd's run at the same rate, `lost` is called before etcd expires the lease.
    */
   keep(grant: Grant, lost: (reason: string) => void): KeptLease {
     const { id, ttlMs, sentAtMs } = grant

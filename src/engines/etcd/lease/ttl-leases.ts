@@ -3,7 +3,10 @@ import type { Rpc } from '../rpc.ts'
 import { type Grant, grantLease } from './lease-grants.ts'
 import type { KeptLease, LeaseKeeper } from './lease-keeper.ts'
 
-/** Values with the same TTL share a lease if they are written within this fraction of the TTL. */
+/**
+ * Values with the same TTL share one etcd lease if they are written within a short period. This is the length of that
+ * period, as a fraction of the TTL.
+ */
 const SHARED_PART = 1 / 16
 const SHARED_MS_MIN = 250
 /** The maximum number of cached etcd leases. One lease is cached for each distinct TTL that puts use. */
@@ -54,7 +57,8 @@ export class TtlLeases {
 
   /**
    * Ensures that a value that was just put with this lease lives for its full TTL, by renewing the lease if the put was
-   * acknowledged after `shareUntilMs`. Resolves to false if the renewal failed, so that the value may expire early.
+   * acknowledged after `shareUntilMs`. Resolves to false if the renewal failed, in which case the value may expire
+   * early.
    */
   async confirm(call: Call, lease: TtlLease): Promise<boolean> {
     if (performance.now() <= lease.shareUntilMs) return true

@@ -28,8 +28,8 @@ describe('a watch begins with a token that was forgotten', () => {
   }
 
   /**
-   * Opens a first watch to complete the connection's setup requests, so that the next watch goes straight to
-   * its refusal.
+   * Opens a store whose next watch the fake rejects with `refusal`. One successful watch runs first, so that the
+   * connection's setup requests are already done.
    */
   async function prepare(fake: FakeEtcd, refusal: string) {
     const store = await etcd(fake.options).open()

@@ -36,8 +36,8 @@ export interface WatchStart {
   readonly connection: Connection
   readonly token: string | undefined
   /**
-   * Whether this etcd version sends a progress notification only after all earlier changes, so that it may advance the
-   * cursor.
+   * Whether this etcd version sends a progress notification only after all earlier changes. Only then is it safe to
+   * advance the watch's cursor on such a notification.
    */
   readonly isProgressExact: boolean
 }
@@ -143,8 +143,8 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Whether the watch ends without delivering its buffered changes. It does if the caller closed or aborted it; any
-   * other error is thrown only after the buffered changes.
+   * Whether the watch's buffered changes are dropped, which happens if the caller closed or aborted the watch. After
+   * any other error, the buffered changes are delivered first and the error is then thrown.
    */
   #endsImmediately(): boolean {
     if (this.#ended === undefined) return false
@@ -290,7 +290,8 @@ export class EtcdWatch implements Watch {
     for (const [i, { isDelete, pair }] of events.entries()) {
       const { key, modRevision } = pair
       if (this.#wasSeen(key, modRevision)) continue
-      // The change that the resume cursor names never arrived, so it is outside the watched range or does not exist.
+      // The watch resumed from a cursor that names a change, but etcd did not replay that change. The change is outside
+      // the watched range or does not exist, so reject the cursor.
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
@@ -343,10 +344,12 @@ export class EtcdWatch implements Watch {
 }
 
 /**
- * Returns the revision at which to start an etcd watch: the last one whose changes were all received. Starting at the
- * next one could lose a deletion: before 3.4.36 and 3.5.18, a compaction at a revision removes its deletions but still
- * lets watches start there (etcd-io/etcd#18089, #19179). One revision earlier, etcd reports `compacted`. Revision 0
- * would mean "from now on".
+ * Returns the revision at which to start an etcd watch: the last revision whose changes were all received. The result
+ * is at least 1, because 0 would mean "from now on".
+ *
+ * Starting at the following revision could silently lose a deletion. Before etcd 3.4.36 and 3.5.18, a compaction at
+ * revision R removes the deletions of R but still lets a watch start at R (etcd-io/etcd#18089, #19179). A watch that
+ * starts at R - 1 fails with `compacted` instead.
  */
 const startOf = ({ revision, key }: WatchPosition): number =>
   Math.max(1, key === undefined ? revision : revision - 1)

@@ -118,7 +118,8 @@ export class WatchSource implements WatchHost {
       (resolve) => connection.call(RANGE, message, HEALTH_CHECK_TIMEOUT_MS, this.connections.token, resolve),
     )
     const verdict = ended === undefined ? 'unknown' : classifyResult(ended)
-    // A member that demands a login or denies the read is alive, and neither affects a running watch.
+    // Count an authentication or permission error as healthy: the member has responded, and these errors do not affect
+    // a running watch.
     return verdict !== 'unknown' && verdict !== 'refused'
   }
 
@@ -129,8 +130,8 @@ export class WatchSource implements WatchHost {
         await this.#rpc.request(call, '/etcdserverpb.Maintenance/Status', encodeStatus()),
       )
     } catch (error) {
-      // Only etcd 3.6.0, 3.5.28 and later require the root role for the status request, and all of these
-      // versions report progress exactly.
+      // "Permission denied" also reveals the version: only etcd 3.6.0, 3.5.28 and later require the root role for the
+      // status request, and all of these versions report progress exactly.
       if (error instanceof RequestRejected && error.ended.status === grpc.permissionDenied) return true
       if (error instanceof DureError && !error.retryable) return false
       throw error

@@ -80,8 +80,8 @@ export interface TransactionResponse {
 }
 
 /**
- * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7,
- * keys_only = 8, min_mod_revision = 10 }`. Sort order 2 is descending, by key by default.
+ * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7, keys_only = 8,
+ * min_mod_revision = 10 }`. A `sort_order` of 2 means descending. etcd sorts by key by default.
  */
 export const encodeRange = (request: RangeRequest): Buffer =>
   writeRange(new MessageWriter(request.key.length), request).finish()

@@ -6,8 +6,8 @@ export const PREFIX_BYTES = 5
 const MESSAGE_BYTES_MIN = 64
 
 /**
- * Writes one gRPC message, from its last field to its first: the length of a nested message is known once it is
- * written, so nothing is measured beforehand. Repeated fields are given last first.
+ * Writes one gRPC message backwards, from its last field to its first. A nested message is thus written before its
+ * length prefix, so nothing has to be measured beforehand. Write the elements of a repeated field in reverse order.
  *
  * ```ts
  * const message = new MessageWriter(key.length).bytes(1, key).finish()

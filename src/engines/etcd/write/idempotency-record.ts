@@ -25,18 +25,20 @@ export interface FailedRequest {
 }
 
 /**
- * The record of an idempotency key: the committed request, if any, and the refused requests, newest first.
+ * The record stored for an idempotency key: the request that committed, if any, and the requests whose comparisons
+ * failed (`refusals`), newest first.
  *
- * The encoding starts with the last request's fingerprint and whether it committed. If it did not, the
- * versions that its comparisons found follow, 8 bytes each. For a commit with appends, 254 follows, then the
- * operation count and each operation's number, 8 bytes each. Each older refusal is 255, its version count,
- * its fingerprint and its versions. A commit's version is the record's own revision.
+ * The encoding starts with the latest request's fingerprint and whether it committed. A failed request continues with
+ * the versions that its comparisons found, 8 bytes each. A commit with appends continues with the tag byte 254, the
+ * operation count, and each operation's sequence number, 8 bytes each. Each older failed request follows as the tag
+ * byte 255, its version count, its fingerprint and its versions. A commit's version is not stored, because it equals
+ * the record's etcd revision.
  */
 export interface IdempotencyRecord {
   readonly committed: Uint8Array | undefined
   /**
-   * For each operation of the commit, the sequence number that it received if it is an append, or else 0. Undefined if
-   * the commit has no appends.
+   * One element per operation of the commit: the sequence number that an append received, or 0 for any other operation.
+   * Undefined if the commit has no appends.
    */
   readonly numbers?: readonly number[] | undefined
   readonly refusals: readonly FailedRequest[]

@@ -8,7 +8,7 @@ import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-v
 /** The number of sequences whose last number is cached. A cache miss costs one more request. */
 const CACHED_MAX = 1_000
 
-/** The last number of a sequence, and the revision that wrote it; both 0 before there is one. */
+/** The last number of a sequence, and the etcd revision that wrote it. Both are 0 before the first append. */
 interface LastNumber {
   readonly last: number
   readonly revision: number
@@ -19,7 +19,7 @@ interface LastNumber {
  * sequences first.
  */
 export interface Numbering {
-  /** For each operation, the last sequence number that it takes if it is an append, or else 0. */
+  /** One element per operation: the last sequence number that an append takes, or 0 for any other operation. */
   readonly numbers: readonly number[]
   readonly sequences: readonly Sequence[]
 }
@@ -33,9 +33,9 @@ interface Sequence {
 }
 
 /**
- * Implements each sequence as a key that holds its last number. A commit that appends guesses its numbers,
- * and compares that key's revision. If another commit appended first, the response has the current number,
- * and the commit is resent with new numbers.
+ * Assigns sequence numbers to appends. Each sequence has an etcd key that holds its last number. A commit guesses its
+ * numbers from the cached last number, and applies only if that key is unchanged. If another commit appended first,
+ * etcd's response has the current last number, and the commit is resent with new numbers.
  */
 export class Sequences {
   readonly #keys: Keys

@@ -53,9 +53,9 @@ export const take = ({ key, number, session }: Slot): RequestOperation => ({
 })
 
 /**
- * Returns the put that fences off the slot's current write, so that no delayed attempt can apply it. The value put
- * sorts between that write's number and the next one, so that a retry after a lost response does not mistake the fence
- * for the write itself.
+ * Returns a put that fences off the write that is using this deduplication slot, so that no delayed attempt of the
+ * write can be applied. The stored value sorts between the write's number and the next number, so that a retry after a
+ * lost response does not mistake the fence for the write itself.
  */
 export const fenceOff = (slot: Slot): RequestOperation =>
   take({ ...slot, number: Buffer.concat([slot.number, Buffer.of(1)]) })

@@ -147,8 +147,8 @@ export class Writes {
     const failed = this.#failed(call, plan, answer.responses.slice(1))
     if (failed === 'outrun' || !call.isOutcomeUnknown) return failed
 
-    // The comparisons failed for this attempt, but an earlier attempt may still be in flight, and they may hold when it
-    // arrives. Fence that attempt off before reporting the failure.
+    // This attempt's comparisons failed, but an earlier attempt may still be in flight and could pass its comparisons
+    // later. Fence that attempt off before reporting the failure.
     const shut = await this.#send(
       call,
       { compares: [isFree(slot)], success: [fenceOff(slot)], failure: [readSlot] },
@@ -250,8 +250,8 @@ export class Writes {
   }
 
   /**
-   * Reconstructs the result of an attempt whose response was lost, reading from etcd's history which keys
-   * existed.
+   * Reconstructs the result of an attempt that committed at `revision` but whose response was lost. It reads etcd's
+   * history to find out which keys existed before that commit.
    */
   async #committedBefore(
     call: Call,
@@ -304,8 +304,8 @@ export class Writes {
   }
 
   /**
-   * Ensures that values put with a TTL live for all of it: if the put was slow, renews their leases before the write is
-   * acknowledged. Throws `timeout` if a renewal fails.
+   * Ensures that the values just put live for their full TTL. If the put was slow, their leases are renewed before the
+   * write is acknowledged. Throws `timeout` if a renewal fails.
    */
   async #confirm(
     call: Call,

@@ -10,9 +10,9 @@ import { openServers, type Row, type Server } from '../server.ts'
 const PAGE_ROWS = 2_000
 const PAGE_BYTES = 4 << 20
 /**
- * The session settings for a copy. Timeouts are off, because a copy may take long and its snapshot is idle while the
- * other store is written. The planner is constrained because a table that was just filled has no statistics, and would
- * be sorted whole for each page.
+ * The session settings for copying a store. Timeouts are off, because a copy can take long, and the source's
+ * transaction is idle while the target is written. The planner is forced to use indexes: a table that was just filled
+ * has no statistics, so PostgreSQL would otherwise sort the whole table for each page.
  */
 const SETTINGS = `set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;
   set enable_seqscan = off; set enable_bitmapscan = off; set enable_sort = off; set jit = off`

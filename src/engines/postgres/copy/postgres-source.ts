@@ -9,9 +9,9 @@ import { CopySession, type SchemaAddress } from './copy-session.ts'
 import { UNFINISHED_FORMAT, unfinishedCopy } from './unfinished-copy.ts'
 
 /**
- * Opens a schema of any revision as the source of a copy, and reads it from one repeatable-read transaction. Its only
- * write is to first apply the pending writes in the table `staged`. With `includesExpired`, it also yields the expired
- * rows that no client has removed yet, which reads can still return.
+ * Opens a schema of any revision as the source of a copy, and reads it in one repeatable-read transaction. Before
+ * reading, it applies the pending writes in the table `staged`; it changes nothing else. With `includesExpired`, it
+ * also yields rows that have expired but are not removed yet, and so are still visible to reads.
  */
 export async function openPostgresSource(
   address: SchemaAddress,

@@ -1,4 +1,7 @@
-/** The `format` of a schema that `dure copy` or `dure restore` is filling. Every release refuses to open it. */
+/**
+ * The value of `state.format` while `dure copy` or `dure restore` is filling a schema. No release of Dure opens a
+ * schema with this format.
+ */
 export const UNFINISHED_FORMAT = 0
 
 export const unfinishedCopy = (name: string): string =>

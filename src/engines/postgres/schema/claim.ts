@@ -70,9 +70,9 @@ export const claimSql = (schema: string): string => `
       end;`
 
 /**
- * A fragment of `submit`: adds `moved` to the response of each claim in `result` that moved rows. It has the old key and
- * the new value of each row, in hexadecimal and separated by commas. They are read from the change feed, so that a resent
- * batch gets them too.
+ * A fragment of the SQL function `submit`. For each claim in `result` that moved rows, it adds the field `moved` to the
+ * response: the old key and the new value of each row, in hexadecimal and separated by commas. The rows are read from
+ * the change feed, so that they are also available when a batch is resent.
  */
 export const movedRowsSql = (schema: string): string => `
     answers := result->'answers';

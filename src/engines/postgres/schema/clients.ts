@@ -14,15 +14,16 @@ export const STAGED_NOTIFICATION = 'staged'
  */
 const TERM_MS = 3_000
 /**
- * Turns off synchronous commit for one transaction. Otherwise even a transaction that writes only unlogged tables waits
- * for synchronous replicas if it prunes a page that it reads.
+ * Turns off synchronous commit for one transaction. Without this, even a transaction that writes only unlogged tables
+ * can wait for synchronous replicas, because reading a page may prune it, which writes to the WAL.
  */
 export const ASYNCHRONOUS_COMMIT = "set_config('synchronous_commit', 'off', true)"
 
 /**
- * What the server knows about running clients: the ranges that they watch, and which of them expires rows. Both tables
- * hold only hints, so they are unlogged: writing them waits for no disk or replica, and a crash empties them. Neither
- * depends on a session, so both work through a pooler. `schema` is a quoted identifier, and `name` a string literal.
+ * Returns the SQL for two tables about running clients: the key ranges that they watch, and which client removes
+ * expired rows. Both tables hold only hints, so they are unlogged: writes wait for no disk or replica, and a crash
+ * empties them. Neither table depends on a session, so both work through a connection pooler. `schema` is a quoted
+ * identifier, and `name` is the same as a string literal.
  */
 export const clientsSql = (schema: string, name: string): string => `
 create unlogged table if not exists ${schema}.watcher (

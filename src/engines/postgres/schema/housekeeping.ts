@@ -23,9 +23,9 @@ export const expireSql = (schema: string): string => `
   end if;`
 
 /**
- * Returns SQL that removes old change feed rows, idempotency records and client rows, once a minute. It removes a
- * limited number per commit, and inserts a row into the table `moment` when none are left; until then, each commit
- * continues.
+ * Returns SQL that removes old change feed rows, idempotency records and client rows, once a minute. Each commit
+ * removes a limited number of rows, and later commits continue until none are left. A new row in the table `moment`
+ * then records that the clean-up is done.
  */
 export const cleanUpSql = (schema: string): string => {
   const remove = (table: string, condition: string): string => `

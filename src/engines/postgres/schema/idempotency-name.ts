@@ -1,7 +1,7 @@
 /**
- * The function that decodes a non-ASCII idempotency key, which is sent as `base64:…` because the database's encoding may
- * lack its characters. A key that the encoding can represent is stored as plain text, as every release stores it; any
- * other key stays in base64. `schema` is a quoted identifier.
+ * Returns the SQL function that decodes a non-ASCII idempotency key. Such a key is sent as `base64:…`, because the
+ * database's encoding may lack its characters. If the encoding can represent the key, it is stored as plain text, for
+ * compatibility with other Dure releases; otherwise it stays in base64. `schema` is a quoted identifier.
  */
 export const idempotencyNameSql = (schema: string): string => `
 create or replace function ${schema}.idempotency_name(encoded text) returns text language plpgsql stable as $function$

@@ -1,5 +1,5 @@
-// Fragments of `apply` that evaluate the commit in its variable `request`. A statement for many rows takes longer to start
-// than a statement for one, so short lists are handled row by row.
+// Fragments of the SQL function `apply`, which evaluate the commit held in the variable `request`. Short lists of
+// comparisons or operations are handled row by row, because a set-based statement has a higher start-up cost.
 
 const SET_BASED_COMPARISONS_MIN = 3
 const SET_BASED_OPERATIONS_MIN = 6

@@ -1,6 +1,6 @@
 /**
- * How far version numbers and fencing tokens jump ahead after a failover. It is more than the old primary can have
- * issued without replicating them, so no number is issued twice.
+ * How far version numbers and fencing tokens jump ahead after a failover. The jump skips any numbers that the old
+ * primary issued but did not replicate, so no number is issued twice.
  */
 const FAILOVER_LEAP = 10_000_000_000
 

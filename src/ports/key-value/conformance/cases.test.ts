@@ -71,7 +71,7 @@ describe.each([
   })
 })
 
-/** Stores with one deliberate bug each, which a case must detect. */
+/** This store and the following ones each have one deliberate bug, which a conformance case must detect. */
 class StaleReads extends ReferenceStore {
   readonly #seen = new Map<string, Stored>()
   override async get(key: Uint8Array): Promise<Stored> {

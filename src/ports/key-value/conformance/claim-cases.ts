@@ -62,7 +62,7 @@ const namesOf = (
 ): string[][] => selected.map(({ rows }) => rows.map(({ key }) => text(key).slice(prefix.length)))
 
 /**
- * Claims until no selection may have more, and returns the names of each claim's rows. A store may move fewer rows than
+ * Repeats a claim until no rows are left, and returns the names of each claim's rows. A store may move fewer rows than
  * the limit, so most cases can only assert the result of the whole series.
  */
 async function drain(

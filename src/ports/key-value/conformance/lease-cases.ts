@@ -24,8 +24,8 @@ const needs = ['leases'] as const
 /** Time to live of leases that must not expire during a case. */
 const LONG_MS = 60_000
 /**
- * Time to live of leases that a case waits to expire. It is at least one second, because an engine may round to whole
- * seconds.
+ * Time to live of leases that are meant to expire during a case. It is at least one second, because an engine may round
+ * to whole seconds.
  */
 const SHORT_MS = 1_000
 /** Time to live of leases that must be renewed during a case. */
@@ -181,8 +181,8 @@ export const leaseCases: readonly ConformanceCase[] = [
         await context.abandon!(holder)
         expectEqual((await other.get(key('a'))).value, one, 'the value just after the crash')
         await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
-        // The lease's key must outlive its crashed holder by at least half the time to live. Keep-alives are sent every
-        // third of it, so well over half was left at the crash.
+        // The lease's key must outlive its crashed holder by at least half the TTL. Keep-alives are sent three times
+        // per TTL, so well over half of the TTL was left at the crash.
         const outlivedMs = clock.nowMs() - diedMs
         expectTrue(
           outlivedMs >= ttlMs / 2,

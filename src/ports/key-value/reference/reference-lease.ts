@@ -57,8 +57,8 @@ export class ReferenceLease implements Lease {
   }
 
   /**
-   * Undoes `pin`, so that the lease expires one time to live from now. The lease's signal aborts only if `hasEnded`,
-   * which means that the holder's process has crashed; a paused holder does not notice.
+   * Undoes `pin`, so that the lease expires one TTL from now. Pass `hasEnded` if the holder's process has crashed,
+   * which also aborts the lease's signal. If the holder is only paused, the signal does not abort.
    */
   unpin(hasEnded: boolean): void {
     this.#model.renew(this.id)

@@ -106,7 +106,7 @@ async function partition(cluster: ClusterUnderTest, random: Random): Promise<Fau
   // fully connected, and a bridge among two nodes has an empty side.
   const possible = partitionShapes.filter((shape) => count >= (leastNodes[shape] ?? 2))
   const shape = oneOf(possible, random)
-  // Putting the leader on the minority side forces an election.
+  // Half of the time, put the leader on the minority side of the partition, which forces an election.
   const leader = random.next() < 0.5 ? await cluster.leader().catch(() => undefined) : undefined
   const { cuts, described } = drawPartition(shape, cluster.nodes, random, leader)
   return begun(

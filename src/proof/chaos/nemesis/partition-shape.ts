@@ -76,7 +76,9 @@ function apart(shape: PartitionShape, left: readonly string[], right: readonly s
   return { shape, cuts, described: `${names(left)} | ${names(right)}` }
 }
 
-/** Nodes in a circle; each reaches its nearest neighbours, as many as make a majority with itself. */
+/**
+ * Arranges the nodes in a ring, in which each node reaches just enough of its nearest neighbours to form a majority.
+ */
 function majorityRing(circle: readonly string[]): Partition {
   const count = circle.length
   const majority = Math.floor(count / 2) + 1

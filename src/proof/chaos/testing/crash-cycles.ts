@@ -12,8 +12,8 @@ const LIVES = 5
 const SEGMENT_BYTES = 8_192
 const EARLY_STEPS = 12
 /**
- * The probability that a run which finishes its appends also writes the marker file that says that the node's data has
- * diverged from the other members'.
+ * The probability that the node, after finishing its appends, also writes the divergence marker: a file that records
+ * that its data differs from that of the other members.
  */
 const DIFFERENT_SHARE = 0.3
 const owner = { clusterId: 'crash', nodeId: nodeId(1) }
@@ -35,8 +35,8 @@ export interface CrashCyclesReport {
   /** Describes the data that was lost, or why the node refused to start; undefined if neither happened. */
   readonly lost: string | undefined
   /**
-   * Set if a synced write of log records went to a file that still held other unsynced data, so that its sync may have
-   * had to flush that data too. It describes the first such write.
+   * Describes the first synced write of log records to a file that still held older unsynced data; undefined if there
+   * was none. Such a write may have to flush the older data too.
    */
   readonly carried: string | undefined
 }
@@ -44,8 +44,8 @@ export interface CrashCyclesReport {
 /**
  * Runs a node's storage through several crashes on one simulated disk. After each restart, the node takes ownership of
  * its data directory, recovers its log, reports what it found, appends for a while, and is killed or loses power at a
- * random step. The next restart must find everything that was acknowledged or that an earlier one recovered, and a
- * directory that the node owned must still be its own.
+ * random step. Each restart must find every record that was acknowledged or recovered before, and the node must never
+ * lose ownership of its directory.
  */
 export async function runCrashCycles(seed: number, removedSync?: string): Promise<CrashCyclesReport> {
   const random = new SeededRandom(seed)
@@ -69,9 +69,9 @@ export async function runCrashCycles(seed: number, removedSync?: string): Promis
 }
 
 /**
- * Plans the first two crashes: a kill and then a power loss, each within the first few disk operations. `pair`
- * enumerates every combination of the two steps, because creating the data directory takes so few that random crashes
- * would miss them.
+ * Plans the first two crashes: a kill and then a power loss, each within the first few disk operations. Successive
+ * values of `pair` cover every combination of the two crash points. Random crashes would miss the creation of the data
+ * directory, which takes only a few operations.
  */
 const firstLives = (pair: number): readonly Life[] => [
   { steps: 1 + (pair % EARLY_STEPS), crash: 'kill' },
@@ -79,8 +79,8 @@ const firstLives = (pair: number): readonly Life[] => [
 ]
 
 /**
- * Chooses at random when and how the process crashes next. A crash after few disk operations hits recovery, and one
- * after many comes after the log has started a new segment.
+ * Chooses at random when and how the process crashes next. Early crashes interrupt recovery, and late crashes happen
+ * after the log has started a new segment.
  */
 const drawLife = (random: SeededRandom): Life => ({
   steps: random.next() < 0.5 ? random.integer(1, 60) : random.integer(60, 600),
@@ -102,8 +102,8 @@ class StoredNode {
    */
   #isDifferent: 'no' | 'perhaps' | 'yes' = 'no'
   /**
-   * The log's expected state after each record that was appended. Recovery must find one of them, at the index `#sure`
-   * or later; earlier states are ruled out because later records are known to be durable.
+   * The log's expected state after each appended record. Recovery must find one of the states from the index `#sure`
+   * on, because the records up to that index are known to be durable.
    */
   #states: State[] = [new Map()]
   #sure = 0

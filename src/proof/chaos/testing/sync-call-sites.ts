@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * Every call site in `src/cluster/storage` that syncs the disk, such as `cluster/storage/log/recovery.ts:255`. LMDB
- * does its own I/O, and so has none.
+ * Lists every call site in `src/cluster/storage` that syncs the disk, such as `cluster/storage/log/recovery.ts:255`.
+ * LMDB's syncs are not listed, because LMDB does its own I/O.
  */
 export function syncCallSites(source: string): string[] {
   const files = readdirSync(join(source, 'cluster/storage'), { recursive: true, encoding: 'utf8' })

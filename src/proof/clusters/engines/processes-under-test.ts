@@ -22,8 +22,8 @@ const REMOVE_TIMEOUT_MS = 10_000
 const ADD_TIMEOUT_MS = 60_000
 const ATTEMPT_TIMEOUT_MS = 5_000
 /**
- * How long to wait for a removed node to exit by itself before killing it. It exits when it learns of its removal,
- * which a partitioned node does not.
+ * How long to wait for a removed node to exit by itself before killing it. A node exits when it learns of its removal,
+ * but a network partition can keep it from finding out.
  */
 const END_BY_ITSELF_MS = 2_000
 

@@ -23,7 +23,7 @@ interface Table {
   close(): Promise<void>
 }
 
-/** `dure.databases` on a PostgreSQL with asynchronous replicas. */
+/** Starts PostgreSQL with asynchronous replicas as the engine under test. Clients use it through `dure.databases`. */
 export async function openPostgresReplicas(options: EngineOptions): Promise<TestedEngine> {
   checkSqlOptions(options)
   const surroundings = surroundingsOf('pg')
@@ -45,7 +45,7 @@ export async function openPostgresReplicas(options: EngineOptions): Promise<Test
   }
 }
 
-/** Opens the same kind of replicated test setup on MariaDB. */
+/** Starts MariaDB with replicas as the engine under test. Clients use it through `dure.databases`. */
 export async function openMariadbReplicas(options: EngineOptions): Promise<TestedEngine> {
   checkSqlOptions(options)
   const surroundings = surroundingsOf('mysql2')

@@ -25,16 +25,16 @@ export interface EngineOptions {
   readonly onSurprise: (described: string) => void
 }
 
-/** A cluster that is tested, and stores that use it. */
+/** A cluster under test, and the clients (stores) that connect to it. */
 export interface TestedEngine {
   /** The interface for injecting faults. It supports either the kinds of faults that were requested, or none. */
   readonly cluster: ClusterUnderTest
   /** Returns the store that a worker uses. The same worker always gets the same store. */
   storeOf(worker: number): KeyValueStore
-  /** Files in the run's directory that its nodes wrote. */
+  /** Returns the log files that the nodes wrote in the run's directory. */
   logs(): readonly string[]
   /** Stops what was started here and removes its data. Logs are kept. */
   close(): Promise<void>
-  /** Immediately kills the processes that were started here, for the second Ctrl-C. */
+  /** Immediately kills the processes that this test started. Called when the user presses Ctrl-C a second time. */
   kill(): void
 }

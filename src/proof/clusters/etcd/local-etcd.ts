@@ -127,8 +127,8 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     const { process, endpoint } = this.#member(node)
     if (process.state !== 'dead') return
     const served = await waitFor(`node ${node} to serve`, RETURN_TIMEOUT_MS, async () => {
-      // Start the process in every attempt, because etcd exits immediately if its port is taken, for example by an
-      // outgoing connection.
+      // Restart etcd on every poll if it is not running. It exits immediately if its port is temporarily taken, for
+      // example by an outgoing connection.
       if (this.#closed !== undefined) throw new WaitAborted('the cluster was closed')
       process.start()
       return memberStatus(endpoint, STATUS_TIMEOUT_MS)

@@ -84,7 +84,7 @@ describe('a proxy before a member', () => {
     const end = await member
     links.delay({ from: '1', to: '2' }, 150)
     dialled.socket.write('slow,')
-    // Send it before the delay is removed.
+    // Send a second chunk while the link is still delayed.
     dialled.socket.write('slow too,')
     await new Promise((resolve) => setTimeout(resolve, 30))
     links.delay({ from: '1', to: '2' }, 0)

@@ -12,8 +12,8 @@ export interface PeerProxyOptions {
 }
 
 /**
- * A proxy that the other etcd members use as one member's peer address. It forwards traffic in both
- * directions as the link between the two members allows.
+ * A proxy in front of one etcd member's peer port, through which the other members connect. It forwards traffic in both
+ * directions, applying the simulated partitions and delays between the two members.
  */
 export class PeerProxy implements AsyncDisposable {
   readonly #options: PeerProxyOptions
@@ -54,8 +54,8 @@ export class PeerProxy implements AsyncDisposable {
     const finder = new SenderFinder()
     let memberId: string | undefined
     /**
-     * Builds the link state for one direction of the connection. Until the connection has identified its sender, it is
-     * never cut, because it carries no Raft traffic.
+     * Builds the link state for one direction of the connection. Partitions apply only once a request header has
+     * identified the connecting member. Before that, the connection carries no Raft traffic.
      */
     const way = (isTowards: boolean) => {
       const ends = (): readonly [from: string, to: string] | undefined => {

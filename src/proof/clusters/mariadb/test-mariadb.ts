@@ -231,8 +231,8 @@ export class TestMariadb implements AsyncDisposable {
   async #follow(node: string): Promise<void> {
     const { port } = this.#server(this.#leader)
     await this.query(node, 'stop slave')
-    // Start replicating after all transactions that this server has. A former primary's `gtid_slave_pos` lacks those
-    // that it wrote itself, while `gtid_current_pos` includes them.
+    // Resume replication after the last transaction that this server has. On a former primary, `gtid_slave_pos` omits
+    // the server's own transactions, so copy it from `gtid_current_pos`, which includes them.
     await this.query(node, 'set global gtid_slave_pos = @@gtid_current_pos')
     await this.query(
       node,

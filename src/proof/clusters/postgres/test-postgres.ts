@@ -157,8 +157,8 @@ export class TestPostgres implements AsyncDisposable {
     const { process } = this.#server(node)
     if (node !== this.#leader) this.#follow(node)
     await waitFor(`PostgreSQL ${node}`, START_MS, async () => {
-      // Start the server in every attempt. After a kill, old backend processes briefly hold the shared memory, which
-      // makes a new server exit immediately.
+      // Restart the server on every poll if it is not running. After a kill, old backend processes briefly hold the
+      // shared memory, which makes a new server exit immediately.
       process.start()
       return this.query(node, 'select 1')
     })

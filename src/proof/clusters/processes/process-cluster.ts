@@ -295,8 +295,8 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /**
-   * Partitions the nodes into groups; a node in no group is isolated. A dead or paused node receives the
-   * partition when it returns. Until then, the other nodes enforce it.
+   * Partitions the network into groups of nodes; a node in no group is isolated. A dead or paused node is told of the
+   * partition when it restarts or resumes. Until then, only the other nodes enforce the partition.
    */
   async partition(...groups: readonly (readonly number[])[]): Promise<void> {
     const unknown = groups.flat().filter((node) => !this.nodes.includes(node))
@@ -439,7 +439,10 @@ export class ProcessCluster implements AsyncDisposable {
   }
 }
 
-/** Nodes start often, and compiling takes most of a start, so use Node's compile cache. */
+/**
+ * The environment of a node process. It enables the Node.js compile cache, because tests start nodes often and
+ * compilation takes most of the start-up time.
+ */
 const environment = (): NodeJS.ProcessEnv => ({
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
   ...process.env,

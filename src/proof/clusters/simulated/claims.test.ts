@@ -122,7 +122,8 @@ test('ranges truncate values on request, and those that end at their limit hold 
     await enqueue(store, ['first', 'second', 'third'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 2, pageSize: 2 })).toEqual(['fi', 'se', 'th'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 0, reverse: true, limit: 2 })).toEqual(['', ''])
-    // A node holds 64 snapshots at most, and asks the others to retry after 250 ms.
+    // These 200 one-row reads must not keep snapshots open. A node holds at most 64 snapshots and tells further readers
+    // to retry after 250 ms, which would exceed this timeout.
     const pages = await Promise.all(
       numbers(200).map(() => read(store, 'jobs\0', { limit: 1, timeoutMs: 200 })),
     )

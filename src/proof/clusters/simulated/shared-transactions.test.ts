@@ -5,7 +5,8 @@ import { testCluster } from '../start-test-cluster.ts'
 const CALLERS = 12
 const ROUNDS = 12
 
-// The workloads run one transaction at a time in each process, so theirs never share a call.
+// Tests concurrent transactions that are batched into one commit. The simulator's workloads do not cover this, because
+// they run only one transaction at a time in each process.
 test.for([1, 2, 3])(
   'shared commits count once while leaders die and another process interferes (seed %i)',
   async (seed, { onTestFailed }) => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { EventType, HistoryEvent } from '../../verify/history/event.ts'
 import { checkFinalSum } from './check-final-sum.ts'
 
-/** Additions by their outcome, then final reads. */
+/** Builds and checks a counter history: first the additions, each with its outcome, and then the final reads. */
 function check(adds: readonly (readonly [delta: number, EventType])[], reads: readonly number[]) {
   const events: Omit<HistoryEvent, 'index'>[] = []
   for (const [delta, type] of adds) {

@@ -1,7 +1,10 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Random } from '../../../runtime/random.ts'
 
-/** How long messages between nodes take: always the mean, from 0 to twice the mean, or mostly short and sometimes long. */
+/**
+ * The distributions of message latency between nodes. `constant` is always the mean, `uniform` ranges from 0 to twice
+ * the mean, and `exponential` is mostly short but sometimes long.
+ */
 export const latencyDistributions = ['constant', 'uniform', 'exponential'] as const
 export type LatencyDistribution = (typeof latencyDistributions)[number]
 

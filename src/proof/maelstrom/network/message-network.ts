@@ -13,7 +13,9 @@ export interface MessageNetworkOptions {
   readonly latencyMs: number
   readonly distribution: LatencyDistribution
   readonly random: Random
-  /** Called when a message is sent, and each time it is received, which may be never or twice. */
+  /**
+   * Called when a message is sent, and on each delivery. A lost message has no delivery, and a duplicated one has two.
+   */
   readonly onMessage?: ((event: 'sent' | 'received', id: number, message: Message) => void) | undefined
 }
 

@@ -9,7 +9,7 @@ import { linKv } from '../workloads/lin-kv.ts'
 import { txnListAppend, txnRwRegister } from '../workloads/transactions.ts'
 import { DureNode } from './dure-node.ts'
 
-/** Each node keeps its disk and tables across a kill. */
+/** Returns a program that runs Dure nodes in this thread. Each node keeps its disk and tables when it is killed. */
 function dureNodes(): ThreadProgram {
   const tables = new Map<string, DurableTables>()
   return (runtime, write, name) => {

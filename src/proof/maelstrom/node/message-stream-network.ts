@@ -23,9 +23,10 @@ const PEER_MESSAGE = 'dure'
  * {"src": "n1", "dest": "n2", "body": {"type": "dure", "from_life": 17, "to_life": 12, "bytes": "…"}}
  * ```
  *
- * Nodes rely on connection semantics: messages in flight are lost when the peer restarts, and the sender is
- * notified. So each incarnation has a number, each message names its target incarnation, and a message for an
- * earlier one is dropped. An empty reply gives the sender the current number.
+ * Dure nodes expect a network to behave like connections: when a peer restarts, the messages in flight to it are lost,
+ * and the sender is notified. To emulate that, each start of a node (its life) has a number, and each message names the
+ * receiver's life. The receiver drops a message meant for an earlier life, and replies with an empty message that
+ * carries its current number.
  */
 export class MessageStreamNetwork implements Network {
   readonly #options: MessageStreamOptions

@@ -141,8 +141,8 @@ export class MaelstromCluster implements ClusterUnderTest {
   #deliver(node: string, message: Message): void {
     const life = this.#running.get(node)
     if (life === undefined) return
-    // The first message that the setup client (`#greeter`) sends to a node is `init`, so the node enters the phase
-    // `told`.
+    // Record that the node has been sent `init` (phase `told`), which is always the first message from the setup client
+    // (`#greeter`).
     if (life.phase === 'started' && message.src === this.#greeter.name) life.phase = 'told'
     if (this.#reaches(message.src, life)) life.launched.write(JSON.stringify(message))
   }

@@ -236,7 +236,8 @@ describe('a test', () => {
 
   it('counts messages and calls', async () => {
     const { messages, calls, messagesPerCall } = await stagedTest(proxy, { workload: linKv })
-    // Each call has a request and a response, and a forwarded request and response. The init messages are extra.
+    // Each call takes two client messages (request and response), and two more to forward it to the service. The `init`
+    // exchange adds two client messages for each of the 5 nodes.
     expect(messages.clients.sent).toBe(2 * countOf(calls) + 2 * 5)
     expect(messages.servers.sent).toBe(2 * countOf(calls))
     expect(messagesPerCall!.servers).toBe(2)

@@ -11,12 +11,12 @@ import type { Service } from './service.ts'
 const STATES_MAX = 32
 
 /**
- * `seq-kv`: all requests have one order, in which each client only moves forward, but a client may lag behind
- * the others.
+ * The `seq-kv` service: a sequentially consistent store. All requests have one total order. A client may lag behind the
+ * others, but never goes back in that order.
  *
- * A request that changes nothing is served from a random recent state, no older than the last one that its
- * client saw. That includes a write of a value that the key already had in that state, so such a write does
- * not bring the client up to date. A request that would change that state is applied to the newest one.
+ * Each request is first tried on a random recent state, no older than the last state that its client saw. If the
+ * request would change that state, it is applied to the newest state instead. Otherwise the random state serves it. So
+ * a write of the value that the key already had in that state does not bring the client up to date.
  */
 export class SequentialStore implements Service {
   readonly #random: Random
@@ -26,8 +26,8 @@ export class SequentialStore implements Service {
    */
   readonly #versions = new Map<string, Version[]>()
   /**
-   * For each client, the newest state of the store that it has seen, as a count of writes. It is never served an older
-   * state.
+   * For each client, the newest state of the store that the client has seen, as a count of writes. No client is served
+   * a state older than one that it has seen.
    */
   readonly #seen = new Map<string, number>()
   #writes = 0

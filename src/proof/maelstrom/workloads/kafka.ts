@@ -125,9 +125,9 @@ function startWithAssign(keys: LogKeys, load: Generator): Generator {
 }
 
 /**
- * Whether some client's polls at the end of the run kept returning no messages for at least half of
- * `WITHOUT_NEWS_MS_MAX`. If so, messages that no poll returned count as lost. If a client instead reached the end of
- * every log, there are no such messages.
+ * Whether the final polls went on long enough for missing messages to count as lost: some client's polls kept returning
+ * nothing for at least half of `WITHOUT_NEWS_MS_MAX`. The result does not matter if a client reached the end of every
+ * log, because no message is missing then.
  */
 function isPolledOut({ events }: RecordedHistory, finalFrom = Number.POSITIVE_INFINITY): boolean {
   /** For each process, the interval in which its last polls returned no messages. */
@@ -184,7 +184,7 @@ function pollToTheEnd(
 interface LogClientOptions {
   /** The highest offset of each key that any client has seen. */
   readonly ends: Map<string, number>
-  /** Whether it polls from the beginning instead of from the committed offsets. */
+  /** Whether the client polls from the beginning of each log instead of from the committed offsets. */
   readonly startsOver: boolean
   readonly onClose: () => void
 }

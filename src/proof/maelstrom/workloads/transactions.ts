@@ -84,7 +84,8 @@ function checkEach(
     checkTransactions(history, {
       workload: write === 'append' ? 'list-append' : 'rw-register',
       consistency,
-      // Strict serializability implies that each key is linearizable, which the checker assumes only if told to.
+      // Strict serializability implies that each key is linearizable, but the checker uses that fact only if
+      // `linearizableKeys` is set.
       ...(write === 'w' && consistency === 'strict-serializable' ? { linearizableKeys: true } : {}),
       ...(budget === undefined ? {} : { budget }),
     }),

@@ -24,8 +24,9 @@ const GAP_Y = 68
 const BULGE = 96
 
 /**
- * Lays out boxes clockwise in two columns, starting at the top left. Two boxes are side by side; of three, one is on
- * the left. Arrows within a column are straight, so that their labels fit however long the cycle is.
+ * Lays out the boxes of a dependency cycle clockwise in two columns, starting at the top left. A cycle of two has one
+ * box per column, and a cycle of three has one on the left and two on the right. Arrows within a column are straight,
+ * so that their labels fit however long the cycle is.
  */
 export function layOutCycle(count: number): CycleLayout {
   const places = placesOf(count)

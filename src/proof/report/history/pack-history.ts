@@ -23,8 +23,8 @@ export interface HistoryToPack {
 }
 
 /**
- * The maximum total length of the strings embedded in the report page. Each string is truncated to ever shorter lengths
- * until the total fits. The history file has them in full.
+ * The maximum total length of the strings embedded in the report page. If they exceed it, the length limit per string
+ * is lowered step by step until the total fits. The history file keeps the full strings.
  */
 const CHARACTERS_IN_ALL_MAX = 6_000_000
 const charactersMaxTried = [400, 120, 48, 20] as const

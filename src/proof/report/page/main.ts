@@ -23,8 +23,8 @@ interface Chart {
 /** The fraction of the chart's width that an operation's bar takes when the page zooms to that operation. */
 const OPERATION_SHARE = 1 / 12
 /**
- * When the page zooms to an operation of an anomaly, it includes the anomaly's other operations only if the selected
- * bar keeps at least this fraction of the chart's width.
+ * The minimum width of the selected operation's bar, as a fraction of the chart's width. The zoom range is widened to
+ * show the other operations of the same anomaly only if the bar stays at least this wide.
  */
 const OPERATION_SHARE_MIN = 1 / 400
 

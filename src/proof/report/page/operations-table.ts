@@ -139,7 +139,8 @@ export class OperationsTable {
     for (const header of buttons) {
       header.addEventListener('click', () => {
         const by = header.dataset.sort as SortColumn
-        // Latencies sort in descending order first.
+        // Clicking the current sort column reverses the order. Any other column starts ascending, except latency, which
+        // starts with the slowest calls.
         this.#isDescending = by === this.#sort ? !this.#isDescending : by === 'duration'
         this.#sort = by
         for (const each of buttons) each.parentElement!.removeAttribute('aria-sort')

@@ -14,9 +14,9 @@ import { type Html, html } from '../html/html.ts'
 import { linkEvents } from '../html/link-events.ts'
 import type { ReportSubject } from '../report-subject.ts'
 
-/** The number of anomalies that get a drawing, which keeps the page small. */
+/** The maximum number of collapsed anomalies that get a drawing. The limit keeps the page small. */
 const DRAWN_MAX = 12
-/** The number of anomalies that are expanded initially: the first of each kind. */
+/** The maximum number of anomalies that start expanded. Only the first anomaly of each kind does. */
 const OPEN_MAX = 4
 /** The number of anomalies that are described in words. */
 const TOLD_MAX = 60
@@ -55,8 +55,8 @@ function anomalyCard(subject: ReportSubject, anomaly: Anomaly, place: number): H
     cycle !== undefined
       ? cycleFigure(cycle.cycle, cycle.result, anomaly, subject)
       : html`<div class="explanation">${witness === undefined ? sentences(anomaly, subject) : conflictInWords(witness, subject)}</div>${spaceTimeFigure(operations, witness)}`
-  // If the report has no figure of a dependency cycle or linearizability conflict, the checker's own text drawing
-  // starts expanded, because it may show more than the operation bars do.
+  // Whether the anomaly has a figure of a dependency cycle or a linearizability conflict. If not, the checker's text
+  // output starts expanded, because it may explain more than the operation bars do.
   const isDrawn = cycle !== undefined || witness !== undefined
   return html`<article class="anomaly" id="anomaly-${place + 1}">
 <h3><span class="number">${place + 1}</span>${anomaly.name}</h3>

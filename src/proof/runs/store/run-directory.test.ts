@@ -15,7 +15,8 @@ let store: string
 beforeEach(() => {
   store = mkdtempSync(join(tmpdir(), 'dure-store-'))
 })
-// An empty parent directory is removed together with the last run that never started.
+// `force` is needed because the directory may be gone: discarding a run that never started also removes its empty
+// parent directories.
 afterEach(() => rmSync(store, { recursive: true, force: true }))
 
 const at = new Date('2026-11-20T16:55:00.123Z')

@@ -23,7 +23,10 @@ export class AgreedLog {
   readonly #decidedAtMs = new Map<string, number>()
   #disagreement: LogDisagreement | undefined
 
-  /** `proposed` holds the values that clients proposed, and the value that fills gaps in the log. It may grow later. */
+  /**
+   * `proposed` holds the values that clients proposed, and the no-op value that fills gaps in the log. The caller may
+   * add to the set later.
+   */
   constructor(proposed: ReadonlySet<string>) {
     this.#proposed = proposed
   }

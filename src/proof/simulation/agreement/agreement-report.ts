@@ -23,7 +23,7 @@ export interface DecisionCost {
   readonly inARow: number
   readonly messages: number
   readonly bytes: number
-  /** The longest wait for a decision during a crash, and during a network partition. */
+  /** The longest wait for a decision during a crash (`crashMs`) and during a network partition (`cutMs`). */
   readonly crashMs: number
   readonly cutMs: number
 }
@@ -33,7 +33,7 @@ export interface AgreementReport {
   readonly disagreed: readonly number[]
   /** Seeds in which something was still undecided long after the last fault. */
   readonly unfinished: readonly number[]
-  /** Seeds in which nodes agreed, and broke an invariant of their protocol. */
+  /** Seeds in which the nodes agreed but violated an invariant of their protocol. */
   readonly broken?: readonly number[]
   /** The rows of the report's table, which all have the same columns. */
   readonly table: readonly Readonly<Record<string, string | number>>[]

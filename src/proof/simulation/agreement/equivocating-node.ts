@@ -15,8 +15,8 @@ export interface EquivocatingNodeOptions {
 }
 
 /**
- * Extra field in messages between Byzantine nodes. Each of them runs two conflicting identities, and `story` says which
- * one the message is for. Messages to honest nodes do not have it.
+ * An extra field in messages between Byzantine nodes. Each Byzantine node runs two conflicting instances of the
+ * protocol, and `story` says which instance the message is for. Messages to honest nodes omit the field.
  */
 interface Told {
   readonly story?: Face
@@ -24,17 +24,17 @@ interface Told {
 
 /**
  * A Byzantine node that equivocates. It runs two correct instances of the protocol (its faces) with the same id and
- * signature. Each receives every message and sends to half of the nodes, and they get client requests in different
- * orders. So the node proposes two values for one log position and votes for both, while each message on its own looks
- * honest.
+ * signature. Both instances receive every message, but each sends to only half of the nodes, and the two get client
+ * requests in different orders. So the node proposes two values for one log position and votes for both, while each
+ * message on its own looks honest.
  */
 export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never> {
   readonly #faces: readonly [LogCore<Message, Saved>, LogCore<Message, Saved>]
   readonly #options: EquivocatingNodeOptions
   readonly #others: ReadonlySet<NodeId>
   /**
-   * A proposed value that is withheld from the second protocol instance until the next one arrives, so that this
-   * instance receives each pair of values in reverse order.
+   * A proposed value that the second protocol instance has not received yet. It is delivered after the next proposed
+   * value, so that the second instance sees each pair of values in reverse order.
    */
   #heldBack: string | undefined
 

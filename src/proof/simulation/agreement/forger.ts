@@ -31,8 +31,8 @@ export interface ByzantineMessages<Message> {
 
 const KEPT_MAX = 300
 /**
- * Half of all forgeries are based on one of this many most recently received messages, because recent messages do the
- * most harm.
+ * The number of received messages that count as recent. Half of all forgeries are based on a recent message, because
+ * those do the most harm.
  */
 const LAST = 8
 /** The percentage of events that trigger a forged message. */
@@ -113,7 +113,8 @@ type FieldRef = readonly [holder: Record<string, unknown>, key: string]
 
 /**
  * Lists the fields of a message, including nested ones, that a forgery may mutate. `type` is excluded because it
- * determines the message's shape. The pairs in a list of pairs are not listed, so they can only be removed whole.
+ * determines the message's shape. The elements of tuples inside a list are excluded too, so a forgery can remove a
+ * tuple but not alter it.
  */
 function fieldsIn(value: object): FieldRef[] {
   return Object.entries(value).flatMap(([key, inner]): FieldRef[] => {

@@ -19,7 +19,7 @@ export interface CoreHost<Message, Saved, Hosted extends Core<Message, Saved>> {
   /** Called before the core receives the message. */
   onReceived?(from: NodeId, message: Message): void
   onDecided?(place: number, value: string): void
-  /** False injects a bug: a crash loses the node's saved state. */
+  /** Whether the node's saved state survives a crash. Set it to false to inject a bug. */
   readonly remembers?: boolean
 }
 

@@ -23,7 +23,7 @@ export interface CommitRunOptions {
   readonly phases: 2 | 3
   readonly nodes: number
   readonly fault: CommitFault
-  /** False injects a bug: nodes lose their saved state. */
+  /** Whether the nodes' saved state survives a crash. Set it to false to inject a bug. */
   readonly remembers?: boolean
   /**
    * Called shortly after the fault is injected, when the participants have made all the progress that they can without
@@ -68,8 +68,8 @@ const DELAY_MS = { min: 1, max: 10 }
 const JITTER_MS = 2
 const ROUND_TRIP_MS = 30
 /**
- * The fault is injected at a random time before this one. A transaction without faults ends within this time, so the
- * fault hits it while it is in flight.
+ * The upper bound of the random time at which the fault is injected. A transaction without faults takes at most this
+ * long, so the fault can hit any stage of it.
  */
 const STRIKES_BEFORE_MS = 60
 const SHOWN_AFTER_MS = 200

@@ -49,7 +49,7 @@ export interface LogRunOptions {
    * In every third seed they also stop sending after a while.
    */
   readonly liars?: number
-  /** False injects a bug: nodes lose their saved state. */
+  /** Whether the nodes' saved state survives a crash. Set it to false to inject a bug. */
   readonly remembers?: boolean
   /**
    * Called at the moments worth drawing: shortly after the first two values are proposed, and again if nodes have

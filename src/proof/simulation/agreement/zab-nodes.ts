@@ -10,7 +10,8 @@ export const zabNodes: LogProtocol<ZabMessage, ZabSaved> = {
     const searchMs = () => random.integer(2 * HEARTBEAT_MS, 4 * HEARTBEAT_MS)
     return new Zab({ self, nodes, heartbeatMs: HEARTBEAT_MS, searchMs }, saved)
   },
-  // Never appears in the log: unlike in Raft, a new Zab leader appends no no-op entry.
+  // This no-op value never appears in the log, because a new Zab leader, unlike a Raft leader, does not append an empty
+  // entry.
   emptyValue: '',
   invariants: zabInvariants,
   downMax: (nodes) => Math.floor((nodes - 1) / 2),

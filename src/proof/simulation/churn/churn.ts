@@ -9,8 +9,8 @@ import { EXPIRY_TTL_MS_MAX, ExpiryClient, LeaseTimes } from './expiry-client.ts'
 import { WatchingProcess } from './watching-process.ts'
 
 /**
- * How long after its TTL a lease or key may still exist while the cluster has a leader. It allows for the expiry to be
- * noticed, proposed and committed, perhaps by the next leader.
+ * How long a lease or key may outlive its TTL while the cluster has a leader. This leaves time for the expiry to be
+ * noticed, proposed and committed, even across a leader change.
  */
 const GONE_WITHIN_MS = 5_000
 
@@ -98,7 +98,8 @@ export class Churn {
     const { leases, isStill } = this.truth.expected
     this.#askedMs ??= this.#world.nowMs
     if (!isStill) {
-      // Wait for the longest remaining TTL, because the main workload's leases may outlive those of the expiry clients.
+      // Base the deadline on the longest TTL of any remaining lease, because the main workload may use TTLs above
+      // `EXPIRY_TTL_MS_MAX`.
       const ttls = [...leases.values()].map(({ ttlMs }) => ttlMs)
       const goneMs = this.#askedMs + Math.max(EXPIRY_TTL_MS_MAX, ...ttls) + GONE_WITHIN_MS
       if (this.#world.nowMs <= goneMs) return false

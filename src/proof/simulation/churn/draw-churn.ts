@@ -13,8 +13,8 @@ const WINDOW_BYTES = 1 << 20
 const EVERYTHING: KeyRange = { from: utf8('') }
 
 /**
- * Randomly chooses the settings of the watchers and the lease-holding clients. Kinds that `off` disables are still
- * generated and then dropped, so that they consume the same random numbers.
+ * Randomly chooses the settings of the watchers and the lease-holding clients. Settings that `off` disables are still
+ * generated and then dropped, so that `off` does not change the sequence of random numbers.
  */
 export function drawChurn(random: SeededRandom, off: readonly string[]): Churn {
   const watches = random.fork('watches')

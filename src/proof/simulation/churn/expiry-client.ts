@@ -13,7 +13,10 @@ import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { HeldLease, KeptLeases } from '../invariants/kept-leases.ts'
 import type { Acknowledged } from './acknowledged.ts'
 
-/** The plan for clients with leases and TTLs. An interval of 0 disables its fault. */
+/**
+ * The settings of the simulated clients that use leases and TTLs. Setting one of the `…EveryMs` intervals to 0 disables
+ * that fault.
+ */
 export interface ExpiryPlan {
   readonly clientCount: number
   readonly thinkMs: number

@@ -17,7 +17,8 @@ test('a mirror that went back to an older position does not resume from a newer 
   copy.apply(remove('x', 2))
   copy.reached(after(2))
 
-  // The next process starts from the beginning, and exits before it receives the deletion again.
+  // Simulate a new watcher process that resumes from the oldest position, replays the put, and exits before it replays
+  // the deletion.
   expect(copy.goOnFrom(2)).toEqual(after(0))
   copy.apply(put('x', 1))
   copy.reached(after(1))

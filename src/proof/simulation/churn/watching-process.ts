@@ -14,7 +14,7 @@ import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { Acknowledged } from './acknowledged.ts'
 import { WatchMirror } from './watch-mirror.ts'
 
-/** The plan of one watcher. An interval of 0 disables its behavior. */
+/** The settings of one simulated watcher. Setting one of the `…EveryMs` intervals to 0 disables that behavior. */
 export interface WatcherPlan {
   readonly range: KeyRange
   readonly windowBytes: number
@@ -54,8 +54,8 @@ export class WatchingProcess {
   #checked: CheckedWatch | undefined
   #isTaking = false
   /**
-   * Set at the end of the simulation: even a slow watcher then consumes changes immediately, so that it can be checked
-   * to catch up.
+   * Set at the end of the simulation. Even a slow watcher then consumes changes immediately, so that the simulation can
+   * check that it catches up.
    */
   #isHurried = false
 
@@ -183,8 +183,8 @@ export class WatchingProcess {
   }
 
   /**
-   * A cursor must follow every write acknowledged before it was requested, and precede every write after it
-   * was returned.
+   * Checks the position at which a watch starts. It must be after every write that was acknowledged before the cursor
+   * was requested, and before every write that commits after the cursor was returned.
    */
   #checkStart(position: CursorPosition, before: number): void {
     const { end } = this.#truth

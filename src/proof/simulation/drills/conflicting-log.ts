@@ -7,8 +7,8 @@ const CATCH_UP_MS_MAX = 10_000
 const FURTHER_ENTRIES = 20
 
 /**
- * The number of writes sent to the partitioned leader, which it cannot commit. It exceeds the number of entries that
- * later leaders commit before they compact their logs, so their snapshot ends among these writes.
+ * The number of writes sent to the partitioned leader, which cannot commit them. Later leaders commit fewer entries
+ * than this before they compact their logs, so their snapshot's last index falls among these uncommitted entries.
  */
 const LEFT_OVER_WRITES = 60
 

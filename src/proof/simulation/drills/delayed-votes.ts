@@ -10,8 +10,8 @@ const BETWEEN_TIMEOUTS = 6
 const RECOVER_MS_MAX = 10_000
 
 /**
- * Delays each vote and vote request individually, for longer than an election. A vote from one term then
- * arrives in a later one, before any vote was requested in it, and must not count.
+ * Tests that a vote from an earlier term is not counted. Each vote and vote request gets its own delay, which can
+ * exceed an election timeout. An old vote can then arrive in a later term, before that term's vote requests do.
  */
 export const delayedVotes: Drill = {
   name: 'votes are on their way for longer than an election',

@@ -30,7 +30,8 @@ describe('one thing goes wrong, alone', () => {
     }
   })
 
-  // Fixed seeds, because a split vote costs another timeout once in several hundred elections.
+  // The seeds are fixed, because about one election in several hundred has a split vote. That takes another election
+  // timeout, which would make this test flaky.
   test(majorityElects.name, () => {
     for (let seed = 1; seed <= ELECTIONS; seed++) {
       const { verdict, failure } = runDrill(majorityElects, seed)

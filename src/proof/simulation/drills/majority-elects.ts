@@ -5,8 +5,8 @@ const ELECTED_MS_MAX = 1_000
 const { electionTimeoutMs, heartbeatIntervalMs } = raftDefaults
 
 /**
- * With the timeouts of a real cluster, a majority that is partitioned from its leader and one more node soon
- * elects its own leader.
+ * Partitions the leader and one follower from the other nodes, and checks that the majority elects a new leader within
+ * a second. It uses the default timeouts of a real cluster.
  */
 export const majorityElects: Drill = {
   name: 'a majority that is cut off from its leader elects one within a second',
