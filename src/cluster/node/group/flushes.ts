@@ -80,12 +80,12 @@ export class Flushes implements BudgetConsumer {
 
   /** Flushes now if a limit is reached, and otherwise schedules a flush. */
   whenDue(): void {
-    this.#dependencies.budget?.countWhenDue()
-    const { table, storage, runtime } = this.#dependencies
+    const { table, storage, runtime, budget } = this.#dependencies
+    budget?.countWhenDue()
     if (this.#isFlushing) return
     if (table.unflushedBytes >= storage.flushBytesMax) return this.#flushSoon()
     if (this.#logBytes >= storage.flushLogBytesMax) return this.#flushSoon()
-    this.#timer ??= runtime.timer(storage.flushIntervalMs, () => {
+    this.#timer ??= runtime.timer(budget?.nextFlushDelayMs() ?? storage.flushIntervalMs, () => {
       this.#timer = undefined
       if (!this.#isFlushing && table.position.index > table.durablePosition.index) this.#flushSoon()
     })

@@ -12,6 +12,8 @@ const FLUSHES_MAX = 2
  */
 const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
+/** The fractional parts of this number's multiples are evenly spread, however many of them are taken. */
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
 /** What the node's memory budget needs from a partition to measure it and make it free memory. */
 export interface BudgetConsumer {
@@ -41,6 +43,7 @@ export class MemoryBudget {
   readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0
   #isFull = false
+  #flushTimers = 0
 
   constructor(storage: StorageOptions) {
     this.#storage = storage
@@ -69,6 +72,15 @@ export class MemoryBudget {
 
   spent(bytes: number): void {
     this.#uncountedBytes += bytes
+  }
+
+  /**
+   * Returns the delay for a partition's next periodic flush: between half of `flushIntervalMs` and all of it. With equal
+   * delays, all partitions of a busy keyspace would flush together, and slow down writes for several seconds.
+   */
+  nextFlushDelayMs(): number {
+    const fraction = (this.#flushTimers++ * GOLDEN_RATIO) % 1
+    return Math.ceil(this.#storage.flushIntervalMs * (1 - fraction / 2))
   }
 
   /** Queues a flush of the partition. */
