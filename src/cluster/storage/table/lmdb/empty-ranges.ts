@@ -11,7 +11,7 @@ interface EmptyRange {
 }
 
 /**
- * Key ranges of a table's latest state that are known to hold only tombstones. A scan records them, and later scans jump over them.
+ * Key ranges of a table's latest state that are known to have no live row. A scan records them, and later scans jump over them.
  * Forgetting a range is always safe.
  */
 export class EmptyRanges {
@@ -31,11 +31,23 @@ export class EmptyRanges {
     return this.#ranges[this.#indexOf(key)]?.to
   }
 
+  /** Whether [from, to) is known to have no live row. */
+  covers(from: Uint8Array, to: Uint8Array): boolean {
+    const end = this.endOf(from)
+    return end !== undefined && compareBytes(to, end) <= 0
+  }
+
   /** Records that no live row is between `from` and `last`, both included. */
-  add(from: Uint8Array, last: Uint8Array): void {
+  addThrough(from: Uint8Array, last: Uint8Array): void {
+    this.add(from, successor(last))
+  }
+
+  /** Records that [from, to) has no live row. */
+  add(from: Uint8Array, to: Uint8Array): void {
+    if (compareBytes(from, to) >= 0) return
     if (this.#ranges.length >= RANGES_MAX) this.#ranges = []
     const ranges = this.#ranges
-    const added = { from: new Uint8Array(from) as Uint8Array, to: successor(last) }
+    const added = { from: new Uint8Array(from) as Uint8Array, to: new Uint8Array(to) as Uint8Array }
     let first = this.#countStartingUpTo(from)
     if (first > 0 && compareBytes(ranges[first - 1]!.to, from) >= 0) added.from = ranges[--first]!.from
     const end = this.#countStartingUpTo(added.to)

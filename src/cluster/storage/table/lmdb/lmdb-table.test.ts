@@ -308,3 +308,47 @@ test('only the first scan from the head of a drained queue steps over its tombst
   expect(keyAt.mock.calls.length).toBeLessThan(50)
   await close(store)
 })
+
+test('a range that stays empty is not searched again until a row is put in it', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const keysIn = (from: string, to: string) =>
+    [...table.scan(utf8(from), utf8(to))].map(({ key }) => text(key))
+  const put = (key: string, index: number) => table.commit([{ key: utf8(key), value: utf8('v') }], at(index))
+  put('a', 1)
+  for (let scan = 0; scan < 2; scan++) expect([keysIn('b', 'd'), keysIn('e', 'a')]).toEqual([[], []])
+  put('d', 2)
+  using compareKey = vi.spyOn(RowArena.prototype, 'compareKey')
+  expect(keysIn('b', 'd')).toEqual([])
+  expect(compareKey).not.toHaveBeenCalled()
+  expect([keysIn('a', 'd'), keysIn('b', 'e')]).toEqual([['a'], ['d']])
+  put('c', 3)
+  expect(keysIn('b', 'd')).toEqual(['c'])
+  put('b', 4)
+  expect(keysIn('b', 'd')).toEqual(['b', 'c'])
+  await close(store)
+})
+
+test('repeated scans of overlapping, mostly empty ranges return every live row', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const live = new Set<string>()
+  const anyKey = fc.constantFrom(...'abcdefgh')
+  for (const [step, [action, from, to]] of fc.sample(fc.tuple(fc.nat(39), anyKey, anyKey), 8_000).entries()) {
+    if (action < 2) {
+      const keys = action === 0 ? [from] : [...live]
+      const value = action === 0 ? utf8('v') : undefined
+      table.commit(
+        keys.map((key) => ({ key: utf8(key), value })),
+        at(step + 1),
+      )
+      if (action === 0) live.add(from)
+      else live.clear()
+    }
+    const found = [...table.scan(utf8(from), utf8(to))].map(({ key }) => text(key))
+    expect(found).toEqual([...live].filter((key) => key >= from && key < to).sort())
+    if (step % 400 === 100) void flush(table)
+    if (step % 400 === 200) await flush(table)
+  }
+  await close(store)
+})

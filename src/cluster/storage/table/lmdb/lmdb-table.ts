@@ -115,14 +115,24 @@ export class LmdbTable implements Table {
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
     const overlays = this.#flushing === undefined ? [this.#active] : [this.#active, this.#flushing]
-    // A fast path for empty ranges, because acquiring a lock scans a range that is usually empty.
-    const isEmpty =
-      to !== undefined &&
-      this.#stored.knownRows(from, to)?.length === 0 &&
-      !overlays.some((overlay) => overlay.mayHaveValueIn(from, to))
-    if (isEmpty) return []
+    if (to !== undefined && this.#isCertainlyEmpty(overlays, from, to)) return []
     if (reverse) return mergedRows(overlays, this.#stored, { from, to, reverse })
     return rowsSkippingTombstones(overlays, this.#stored, { from, to }, this.#emptyRanges)
+  }
+
+  /** A fast path, because each lock acquisition and each write to a unique index scans ranges that are usually empty. */
+  #isCertainlyEmpty(overlays: readonly Overlay[], from: Uint8Array, to: Uint8Array): boolean {
+    if (this.#emptyRanges.covers(from, to)) return true
+    if (this.#stored.knownRows(from, to)?.length !== 0) return false
+    let hasTombstones = false
+    for (const overlay of overlays) {
+      const contents = overlay.probe(from, to)
+      if (contents === 'maybe-live-rows') return false
+      hasTombstones ||= contents === 'only-tombstones'
+    }
+    // A range with tombstones was written recently. Remembering it would only slow down its next put.
+    if (!hasTombstones) this.#emptyRanges.add(from, to)
+    return true
   }
 
   commit(changes: readonly RowChange[], position: TablePosition): void {

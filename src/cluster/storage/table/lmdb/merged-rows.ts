@@ -39,7 +39,7 @@ export function* rowsSkippingTombstones(
     // Remember a long run of tombstones as an empty range. End the range at the last tombstone, not at the next live
     // row, so that puts at the tail of a queue do not split it.
     if (runLast !== undefined && runCost >= TOMBSTONES_PER_JUMP && empty.revision === revision)
-      empty.add(runFrom!, runLast)
+      empty.addThrough(runFrom!, runLast)
     runFrom = runLast = undefined
     runCost = 0
   }

@@ -3,7 +3,7 @@ import type { PackedRows } from './packed-rows.ts'
 import { type RowAddress, RowArena } from './row-arena.ts'
 import type { ChunkPool } from './row-chunks.ts'
 import { NOT_HERE, RowIndex } from './row-index.ts'
-import { inOrder, inReverse, mayHaveLiveRow, SortedRuns } from './sorted-runs.ts'
+import { inOrder, inReverse, probeRange, type RangeContents, SortedRuns } from './sorted-runs.ts'
 
 /** Rows in memory that are newer than LMDB's. */
 export interface OverlayView {
@@ -75,11 +75,9 @@ export class Overlay implements OverlayView {
     return this.#changes(inOrder(this.#rows, this.#order.runs(), key, end))
   }
 
-  /**
-   * A quick check for whether this overlay may have a live row in [key, end). False means that it certainly has none.
-   */
-  mayHaveValueIn(key: Uint8Array, end: Uint8Array): boolean {
-    return mayHaveLiveRow(this.#rows, this.#order.runs(), key, end)
+  /** A quick check for whether this overlay may have a live row in [key, end). */
+  probe(key: Uint8Array, end: Uint8Array): RangeContents {
+    return probeRange(this.#rows, this.#order.runs(), key, end)
   }
 
   before(key: Uint8Array | undefined): IterableIterator<readonly [string, RowChange]> {

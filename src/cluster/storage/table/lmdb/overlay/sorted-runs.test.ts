@@ -114,4 +114,13 @@ describe('rows in order', () => {
     expect(most).toBeLessThan(100_000)
     expect(order.runs().length).toBeLessThanOrEqual(16)
   })
+
+  test('end up in few runs although every scan follows a write', () => {
+    const { order, add } = begin()
+    for (let i = 0; i < 150_000; i++) {
+      add(utf8(`users/${Math.imul(i, 2654435761) >>> 0}`))
+      if (i >= 149_000) order.runs()
+    }
+    expect(order.runs().length).toBeLessThanOrEqual(17)
+  })
 })

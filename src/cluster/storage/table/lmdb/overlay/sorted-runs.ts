@@ -16,7 +16,7 @@ const RUNS_MIN = 16
 /** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
 const FEW_ROWS = 64
 /**
- * Maximum number of rows that `mayHaveLiveRow` checks one by one. Beyond that, a full scan is cheaper, because it jumps
+ * Maximum number of rows that `probeRange` checks one by one. Beyond that, a full scan is cheaper, because it jumps
  * over ranges known to hold only tombstones.
  */
 const PROBED_ROWS_MAX = 256
@@ -52,7 +52,11 @@ export class SortedRuns {
 
   /** The runs that cover all current rows, oldest first. */
   runs(): readonly SortedRun[] {
-    if (this.#addedCount > 0) this.#sortAdded()
+    if (this.#addedCount > 0) {
+      this.#sortAdded()
+      // This merge offsets the new run. Without it, the number of runs could never fall while writes and scans alternate.
+      this.#mergeSome()
+    }
     this.#mergeSome()
     return [...this.#runs]
   }
@@ -128,22 +132,25 @@ export function* inOrder(
   }
 }
 
+/** What a key range of an overlay holds. */
+export type RangeContents = 'nothing' | 'only-tombstones' | 'maybe-live-rows'
+
 /**
- * A quick check for a live row in [key, end); false means that there is certainly none. It does not merge the sorted
- * runs, so it costs a fraction of `inOrder`. It gives up and returns true after `PROBED_ROWS_MAX` rows.
+ * A quick check for a live row in [key, end). It does not merge the sorted runs, so it costs a fraction of `inOrder`.
+ * It gives up and returns `maybe-live-rows` after `PROBED_ROWS_MAX` rows.
  */
-export function mayHaveLiveRow(
+export function probeRange(
   rows: RowArena,
   runs: readonly SortedRun[],
   key: Uint8Array,
   end: Uint8Array,
-): boolean {
+): RangeContents {
   let probed = 0
   for (const run of runs) {
     for (let at = lowerBound(rows, run, key); at < run.length && rows.compareKey(run[at]!, end) < 0; at++)
-      if (rows.isLive(run[at]!) || ++probed > PROBED_ROWS_MAX) return true
+      if (rows.isLive(run[at]!) || ++probed > PROBED_ROWS_MAX) return 'maybe-live-rows'
   }
-  return false
+  return probed === 0 ? 'nothing' : 'only-tombstones'
 }
 
 /** Like `inOrder`, but yields the rows before `key`, or all if it is undefined, in descending order. */
