@@ -63,7 +63,7 @@ const optionNames: Names<LeaderlessOptions> = {
   type: true,
 }
 
-/** Settings of a keyspace with primary-backup replication: writes go to one node, which forwards them to the others. */
+/** Settings of a keyspace with primary-replica replication: writes go to one node, which forwards them to the others. */
 export interface PrimaryOptions {
   readonly copy: 'primary'
   /** The number of replicas, each of the whole keyspace (default 3). A smaller cluster uses all its nodes. */
@@ -180,7 +180,7 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
 /** How long the contacted node may take to learn of a new keyspace. */
 const PROPAGATION_MS_MAX = 2_000
 /**
- * How long the replicas of a new primary-backup keyspace may take to choose a primary. A longer `timeoutMs` extends it.
+ * How long the replicas of a new primary-replica keyspace may take to choose a primary. A longer `timeoutMs` extends it.
  */
 const PRIMARY_ELECTION_MS_MAX = 5_000
 const POLL_MS = 20
@@ -189,7 +189,7 @@ const POLL_MS = 20
 export type AnyKeyspaceSettings = KeyspaceSettings | SplitSettings | PrimarySettings
 
 /**
- * Creates a leaderless, primary-backup or partitioned keyspace, which must not have any keys yet. If the cluster has
+ * Creates a leaderless, primary-replica or partitioned keyspace, which must not have any keys yet. If the cluster has
  * too few nodes for its replicas, a warning is logged and returned.
  *
  * Throws `invalid` for invalid settings, or if the keyspace exists with other settings. Throws `unsupported` if the
@@ -347,7 +347,7 @@ async function hasPartitions(store: KeyValueStore, name: string, options: CallOp
 }
 
 /**
- * Returns whether a primary-backup keyspace has a primary yet. The cluster's leader assigns the replicas, which then
+ * Returns whether a primary-replica keyspace has a primary yet. The cluster's leader assigns the replicas, which then
  * choose a primary among themselves.
  */
 async function hasPrimary(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {

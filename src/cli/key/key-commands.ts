@@ -27,7 +27,7 @@ export function addKeyCommands(program: Command, context: CommandContext): void 
     .option('--ttl <duration>', 'time to live, such as 500ms, 30s, 5m, 12h or 30d', timeToLive)
     .option(
       '--acknowledge <nodes>',
-      'in a primary-backup keyspace, the number of nodes that must acknowledge the write',
+      'in a primary-replica keyspace, the number of nodes that must acknowledge the write',
       wholeNumber(1, 7),
     )
     .action((key, value, _own, command) => put(context, key, value, command.optsWithGlobals()))

@@ -33,7 +33,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     ['dure keyspace create visits --copy consensus --split ring', 'sharded by consistent hashing'],
     ['dure keyspace split visits --partition 3', 'split a partition online'],
     ['dure keyspace rebalance --plan', 'show which partitions would move, and why'],
-    ['dure keyspace create logs --copy primary --acknowledge 2', 'primary-backup replication'],
+    ['dure keyspace create logs --copy primary --acknowledge 2', 'primary-replica replication'],
     ['dure put user-7 0.93 --keyspace features', ''],
     ['dure keyspace list', 'show settings and guarantees'],
     ['dure keyspace where features user-7', 'show the replicas of a key'],
@@ -43,12 +43,12 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
   keyspace
     .command('create <name>')
     .description(
-      'create a leaderless, primary-backup or sharded keyspace; ordinary keyspaces need no command',
+      'create a leaderless, primary-replica or sharded keyspace; ordinary keyspaces need no command',
     )
     .addOption(
       new Option(
         '--copy <way>',
-        'replication: quorum (leaderless), primary (primary-backup) or consensus (one Raft group per partition; needs --split)',
+        'replication: quorum (leaderless), primary (primary-replica) or consensus (one Raft group per partition; needs --split)',
       ).choices(['quorum', 'primary', 'consensus']),
     )
     .option(
@@ -128,7 +128,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
   addRemoveCommands(keyspace, context)
   keyspace
     .command('where <name> [key]')
-    .description('show the replicas of a key, or the replication lag of a primary-backup keyspace')
+    .description('show the replicas of a key, or the replication lag of a primary-replica keyspace')
     .action((name, key, _own, command) => showPlacement(context, name, key, command.optsWithGlobals()))
   keyspace
     .command('lost <name>')

@@ -90,7 +90,7 @@ export class MembersClient {
   }
 
   /**
-   * Starts or continues moving a member's replicas of leaderless and primary-backup keyspaces to other nodes. Call it
+   * Starts or continues moving a member's replicas of leaderless and primary-replica keyspaces to other nodes. Call it
    * until `moving` is empty. Resolves with undefined if the cluster's version cannot move them.
    */
   drain(node: number, options?: MemberCallOptions): Promise<Drain | undefined> {

@@ -36,7 +36,7 @@ export interface Removal {
 }
 
 /**
- * The progress of moving a node's replicas to other nodes before it is removed. It covers leaderless and primary-backup
+ * The progress of moving a node's replicas to other nodes before it is removed. It covers leaderless and primary-replica
  * keyspaces.
  */
 export interface Drain {

@@ -2,7 +2,7 @@ import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /**
- * Settings of a keyspace with primary-backup replication: writes go to one node, which replicates them to the others.
+ * Settings of a keyspace with primary-replica replication: writes go to one node, which replicates them to the others.
  */
 export interface PrimarySettings {
   readonly copy: 'primary'
@@ -18,7 +18,7 @@ export interface PrimarySettings {
 export type Acknowledge = number | 'all'
 
 /**
- * Records which nodes hold the replicas of a primary-backup keyspace, and which is the primary. It is stored as a row
+ * Records which nodes hold the replicas of a primary-replica keyspace, and which is the primary. It is stored as a row
  * that every node reads and acts on.
  */
 export interface PrimaryPlacement {

@@ -24,7 +24,7 @@ export interface RaftConfig {
   /** Returns a uniform random number in [0, 1). The simulator passes a seeded generator. */
   readonly random: () => number
   /**
-   * If set, an external authority assigns terms and membership (primary-backup mode), and these quorum sizes replace
+   * If set, an external authority assigns terms and membership (primary-replica mode), and these quorum sizes replace
    * majorities; see `protocols/primary`.
    */
   readonly appointed?: QuorumSizes

@@ -271,7 +271,7 @@ export class Election {
 
   #campaign(transfer: boolean): void {
     const { term, config } = this.#core
-    // In primary-backup mode (`appointed`), wait to be assigned a term. Fewer than a majority may elect there, so two
+    // In primary-replica mode (`appointed`), wait to be assigned a term. Fewer than a majority may elect there, so two
     // nodes could both win a term that they chose themselves.
     if (config.appointed === undefined) this.#becomeCandidate(asTerm(term + 1), transfer)
     else this.#wantsTerm = true

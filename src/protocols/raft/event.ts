@@ -83,7 +83,7 @@ export type RaftEvent =
   | { readonly type: 'snapshot-installed'; readonly nowMs: number; readonly index: LogIndex }
 
 /**
- * Commands from the external authority that assigns a group's terms and membership in primary-backup mode; see
+ * Commands from the external authority that assigns a group's terms and membership in primary-replica mode; see
  * `RaftConfig.appointed`.
  */
 export type Appointment =

@@ -437,7 +437,7 @@ export class Raft {
   /** Check-quorum: a leader that is partitioned from the majority steps down (dissertation, 6.2). */
   #isHeardByMajority(): boolean {
     const { nowMs, config } = this.#core
-    // In primary-backup mode (`appointed`), skip this check: the external authority replaces an unreachable leader.
+    // In primary-replica mode (`appointed`), skip this check: the external authority replaces an unreachable leader.
     if (config.appointed !== undefined) return true
     return this.#tracker.hasQuorum((progress) => nowMs - progress.lastHeardMs < config.electionTimeoutMs)
   }

@@ -110,7 +110,7 @@ export async function refuseExternalTopic(dure: Dure, topic: string, call: CallO
   if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
   throw new DureError(
     'unsupported',
-    `the events of topic ${topic} are in Kafka, which this server is not connected to: use Kafka directly, or the API of an application that was opened with "events"`,
+    `the events of topic ${topic} are in Kafka, which this server is not connected to: use Kafka directly, dure dashboard --kafka, or the API of an application that was opened with "events"`,
   )
 }
 

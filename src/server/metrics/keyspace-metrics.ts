@@ -43,7 +43,7 @@ export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStat
   ]
 }
 
-/** Metrics of the primary-backup keyspaces that this node stores. Empty if there are none. */
+/** Metrics of the primary-replica keyspaces that this node stores. Empty if there are none. */
 export const primaryMetrics = (found: readonly PrimaryReplicaStatistics[]): Metric[] =>
   found.flatMap(({ name: keyspace, isPrimary, epoch, copies }): Metric[] => [
     {

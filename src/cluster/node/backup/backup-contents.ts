@@ -153,7 +153,7 @@ export class ContentsCounter {
 
   /**
    * Lists the data that is missing because an older release wrote the backup: backup formats 1 and 2 hold the settings
-   * of quorum and primary-backup keyspaces, but none of their keys.
+   * of quorum and primary-replica keyspaces, but none of their keys.
    */
   #omittedByRelease({ keyspaces, version }: BackupHeader): MissingData[] {
     if (keyspaces !== undefined) return []

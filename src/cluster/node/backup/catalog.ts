@@ -13,7 +13,7 @@ export interface Catalog {
   /** The quorum keyspaces, in key order. */
   readonly quorum: readonly QuorumKeyspace[]
   /**
-   * The primary-backup keyspaces that have a replication group in this cluster. Those without one have not accepted a
+   * The primary-replica keyspaces that have a replication group in this cluster. Those without one have not accepted a
    * write yet.
    */
   readonly primary: readonly (KeyspaceHeader & { readonly id: GroupId })[]

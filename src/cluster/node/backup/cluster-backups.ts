@@ -185,7 +185,7 @@ export class ClusterBackups {
   }
 
   /**
-   * Extends the opened snapshots with those of the primary-backup keyspaces, and with a scan of the quorum keyspaces.
+   * Extends the opened snapshots with those of the primary-replica keyspaces, and with a scan of the quorum keyspaces.
    */
   #openKeyspaces(
     { parts, silent, catalog }: Opened,

@@ -41,7 +41,7 @@ export function applyClaim(
 ): CommandResult {
   const refusal = keyspaces
     ? refusalOfClaim(keyspaces, tracked, command)
-    : 'only the first group applies claims'
+    : 'only the system group applies claims'
   if (refusal !== undefined) return { kind: 'elsewhere', message: refusal }
   const { hold, found } = new ComparedRows(table, command.comparisons)
   if (!hold) return { kind: 'comparison-failed', found }

@@ -379,7 +379,7 @@ export class StateMachine {
   }
 
   #grantLease({ ttlMs }: GrantLeaseCommand, index: LogIndex): CommandResult {
-    if (this.#expiry.shared) return { kind: 'invalid', message: 'ask the first group for a lease' }
+    if (this.#expiry.shared) return { kind: 'invalid', message: 'only the system group grants leases' }
     const lease = leaseId(index)
     if (!this.#expiry.leases.grant(lease, ttlMs, this.#logTimeMs)) return { kind: 'too-many-leases' }
     // Log indexes increase, so fencing tokens do too.
@@ -400,7 +400,7 @@ export class StateMachine {
     if (!this.ownedRange.isPartition && operations.some(({ key }) => this.keyspaces.isStoredElsewhere(key))) {
       return {
         kind: 'invalid',
-        message: 'the keyspace was made to be kept in another way meanwhile: try again',
+        message: 'the keyspace was created with other replication settings during this write: retry',
       }
     }
     const elsewhere = refusalOf(this.ownedRange, command)

@@ -78,10 +78,10 @@ export function recover(
         },
         (error, opened) => {
           if (opened === undefined)
-            return fail(error ?? new Error('the log gave neither itself nor an error'))
+            return fail(error ?? new Error('opening the log returned neither a log nor an error'))
           options.openTables((error, tables) => {
             if (tables === undefined)
-              return fail(error ?? new Error('the tables gave neither themselves nor an error'))
+              return fail(error ?? new Error('opening the tables returned neither tables nor an error'))
             restoreGroups(options, opened, tables, done)
           })
         },

@@ -253,7 +253,7 @@ export class Partitions {
         reply(
           errorResponse(
             'invalid',
-            `partition ${id} cannot serve the request ${request.action}: send it to the first group`,
+            `partition ${id} cannot serve the request ${request.action}: send it to the system group`,
           ),
         )
       return true

@@ -229,7 +229,7 @@ export const en = {
     quorum: (copies: number, write: number, read: number) =>
       `leaderless: ${copies} replicas, write quorum ${write}, read quorum ${read}`,
     primary: (copies: number, acknowledge: string) =>
-      `primary-backup: ${copies} replicas, a write waits for ${acknowledge}`,
+      `primary-replica: ${copies} replicas, a write waits for ${acknowledge}`,
     split: 'sharded, with a leader for each partition',
     where: 'Find a key',
     whereHint: 'Type a key to see its replicas.',
