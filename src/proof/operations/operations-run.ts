@@ -25,7 +25,7 @@ export type OperationName = (typeof operationNames)[number]
  */
 export const mayLose = (operation: OperationName, kind: DataKind): boolean =>
   operation === 'recover'
-    ? kind.create !== undefined
+    ? kind.create !== undefined && keyspaceKinds.includes(kind)
     : operation === 'replace' && kind.hasSingleReplicaWrites === true
 
 /** An operation whose result was verified, before and after a full restart. */
