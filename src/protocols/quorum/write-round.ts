@@ -10,8 +10,8 @@ export type Restamp = (copy: ReplicaValue, than: ReplicaValue) => ReplicaValue
  * once enough nodes hold it durably.
  *
  * A node with a slow clock may give a write an older timestamp than an earlier, acknowledged write. If the responses
- * show that, the write gets a newer timestamp and is sent once more. If the read and write quorums overlap (read +
- * write > copies), at least one response shows it.
+ * show that, the write gets a newer timestamp and is sent once more. If quorums are strict (read + write > copies)
+ * and any two write quorums overlap (write > copies / 2), at least one response shows it.
  */
 export class WriteRound {
   readonly #plan: RoundPlan
