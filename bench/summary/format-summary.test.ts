@@ -35,6 +35,10 @@ test('a row is met or missed if it has a target, and otherwise faster or slower'
   ])
 })
 
+test('a ratio just below its target is not rounded up to it', () => {
+  expect(formatSummary(summaryOf({ ...writes, dure: 5_998, other: 1_000 }))).toMatch(/5\.998 × .*missed/)
+})
+
 test('a failed part and a missing peer are marked in their rows, and each reason is given once', () => {
   const failed: Row = { ...latency, problem: { kind: 'failed', message: 'the server exited' } }
   const text = formatSummary(

@@ -47,10 +47,16 @@ function cellsOf(row: Row): string[] {
     load,
     dure === undefined ? '' : withUnit(dure, row),
     peer === undefined || other === undefined ? (peer ?? '') : `${peer}: ${withUnit(other, row)}`,
-    ratio === undefined ? '' : times(ratio),
+    ratio === undefined ? '' : ratioCell(ratio, row),
     targetCell(row),
     resultCell(row),
   ]
+}
+
+/** Shows more digits if rounding would make the ratio look equal to its target. */
+function ratioCell(ratio: number, { target }: Row): string {
+  const looksEqual = target !== undefined && 'ratio' in target && times(ratio) === times(target.ratio)
+  return looksEqual ? `${Number(ratio.toPrecision(5))} ×` : times(ratio)
 }
 
 function targetCell(row: Row): string {
