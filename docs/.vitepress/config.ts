@@ -5,12 +5,21 @@ import { type Entry, readContents } from './contents.ts'
 import { githubMarkdown } from './github-markdown.ts'
 import { llmsText } from './llms.ts'
 import { resolveLink, slugify } from './markdown-links.ts'
-import { pageOf, root } from './source-pages.ts'
+import { linkedFiles, pageOf, root } from './source-pages.ts'
 
 const { version, description } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const sections = readContents()
+const sourcePages = new Set(linkedFiles().map(pageOf))
 
-const linkTo = (path: string): string => `/${pageOf(resolveLink('docs/README.md', path)!.path)}`
+/** The link for a navigation entry. VitePress checks only the links inside pages, so this checks that its page is built. */
+function linkTo(path: string): string {
+  const page = pageOf(resolveLink('docs/README.md', path)!.path)
+  if (page.startsWith('source/') && !sourcePages.has(page))
+    throw new Error(
+      `the navigation links to ${path}, which is not part of the site: list it in docs/README.md`,
+    )
+  return `/${page}`
+}
 
 const sidebarItem = ({ label, path, children }: Entry): DefaultTheme.SidebarItem => ({
   text: label.replaceAll('`', ''),
