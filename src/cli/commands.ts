@@ -85,9 +85,10 @@ const modules = Object.entries(groups).flatMap(([heading, loaders]) =>
 )
 
 /**
- * Adds every command to the program, and returns a summary of them (`CommandIndex`). If such an index is passed in, it
- * loads only the modules of the commands that `args` names. The others get a placeholder, which is enough for the
- * top-level help and for suggestions after a typo.
+ * Adds every command to the program, and returns the list of their summaries (`CommandIndex`).
+ *
+ * With a precomputed `index`, only the commands named in `args` are loaded. The other commands get placeholders, which
+ * are enough for the top-level help and for suggestions after a typo.
  */
 export async function addCommands(
   program: Command,

@@ -23,8 +23,8 @@ export function addGlobalOptions(program: Command): void {
     )
     .option('--certificates <path>', 'TLS directory from dure certificates create')
     .option('--etcd <host:port,...>', 'etcd endpoints; prefix with https:// for TLS', (text) =>
-      // If the list contains credentials, split it only at commas that follow a port. A password may contain a comma,
-      // and half of a password could not be recognized and redacted in error messages.
+      // If the list contains credentials, split it only at commas that follow a port. Splitting at a comma inside a
+      // password would leave fragments that error messages fail to redact.
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
     .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')

@@ -44,7 +44,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
   })
 
   test('status: one leads, all others follow', async () => {
-    // On a busy machine, a node may respond later than `dure status` waits.
+    // Retry, because on a busy machine `dure status` may time out waiting for a node.
     await vi.waitFor(async () => {
       expect((await states()).toSorted()).toEqual(['follower', 'follower', 'follower', 'follower', 'leader'])
       const { stdout, stderr, code } = await cluster.run('status')
@@ -166,7 +166,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(stderr).toMatch(/are kept for the next run: pacelc-\w+, pacelc-\w+/)
     const [features, accounts] = stdout.split('\n\n')
     expect(features).toMatch(/refuses strong, causal\nCALL +WHOLE .+ CUT 1,2 .+ CUT 3,4,5 /)
-    // The columns are: no partition, the minority side, the majority side.
+    // The three column groups show the healthy network, and the minority and majority sides of the network partition.
     expect(features).toMatch(/^write( +\d+ % +[\d.]+ ms +–){3}$/m)
     expect(accounts).toMatch(/^write .+ ms +– +0 % +– +– .+ ms +–$/m)
     expect((await cluster.run('list', '--keyspace', 'accounts', '--node', '1')).stderr).toContain(

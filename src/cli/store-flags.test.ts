@@ -10,14 +10,14 @@ const plain = (_tone: unknown, text: string) => text
 const contextOf = (write: (text: string) => void) =>
   ({ shell: { stderr: { write } }, styles: { stderr: plain } }) as unknown as CommandContext
 
-/** A group that only lists its subcommands has no action. */
+/** Returns all nested subcommands that have an action, which excludes those that only group other commands. */
 const runnable = (command: Command): Command[] =>
   command.commands.flatMap((each) => [
     ...(Reflect.get(each, '_actionHandler') ? [each] : []),
     ...runnable(each),
   ])
 
-/** The result of the flag check, without running the command. */
+/** Runs only `checkStoreFlags` on a command line. Returns its error or warning, or `used` if it accepts all flags. */
 async function verdictOf(line: string): Promise<string> {
   const args = line.split(' ')
   let said = ''

@@ -55,7 +55,7 @@ const local: Rule = {
 }
 const wholeLocal: Rule = { ...local, does: 'works on all nodes of a local cluster' }
 const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
-/** The store flag rule for commands that act on one node of a local cluster, which their argument names. */
+/** The store-selecting flags allowed for commands that take one node of a local cluster as their argument. */
 const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
 const linkPair: Rule = {
   uses: ['certificates', 'base-port'],
@@ -63,8 +63,8 @@ const linkPair: Rule = {
   does: 'works on the two clusters that its arguments name',
 }
 /**
- * The store flag rule for commands that start their own nodes to test them. A flag that selects another store is
- * rejected, because the user could mistake the test's verdict for one about that store.
+ * The store-selecting flags allowed for commands that start and test their own nodes. Flags such as `--postgres` are
+ * rejected instead of ignored, so that the user does not assume that the selected store was tested.
  */
 const ownCluster: Rule = { uses: [], harmless: [...LOCAL, 'certificates'], does: 'runs its own nodes' }
 const noStore: Rule = { uses: [], harmless: storeFlags, does: 'uses no store' }
@@ -194,7 +194,7 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     if (rule.uses.includes(flag) || rule.harmless.includes(flag)) continue
     throw new DureError('invalid', `${path} ${rule.does}: ${rule.advice?.[flag] ?? `omit --${flag}`}`)
   }
-  // `dure node` parses the arguments after its name itself.
+  // `dure node` has its own parser, which sees only the arguments after `node`, so its flags must come there.
   if (path === 'node') return requireAfterName(given, args)
   const used = given.filter((flag) => rule.uses.includes(flag))
   const elsewhere = used.filter((flag) => ['connect', 'etcd', 'postgres'].includes(flag)).toSorted()
@@ -218,8 +218,8 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     else if (flag === 'certificates' && other === undefined && rule.uses.includes('connect'))
       warn(flag, 'it applies only with --connect')
   }
-  // A directory with both an embedded store and a local cluster is ambiguous only for commands that can open either.
-  // Commands such as `down` apply only to a local cluster.
+  // If the command can open either an embedded store or a local cluster, reject a directory that holds both. Other
+  // commands, such as `down`, always mean the local cluster.
   const opensEither = rule.uses.includes('etcd') || rule === backup
   if (opensEither && other === undefined) requireOneStore(program.opts().directory)
 }

@@ -21,7 +21,7 @@ const jsonItems = fc
   .array(fc.jsonValue({ maxDepth: 2 }), { maxLength: 3 })
   .map((items): unknown[] => JSON.parse(JSON.stringify(items)))
 
-/** Returns a copy of the box as it was, and mutates the original. */
+/** Mutates `box`, and returns a copy taken before the mutation. */
 function mutate(box: Box): Box {
   const before = structuredClone(box)
   box.items.push('mutated')

@@ -99,7 +99,7 @@ function cronTimes(cron: string, timeZone: string): DueTimes {
 function parse(cron: string, timezone: string): Cron {
   try {
     const times = new Cron(cron, { timezone })
-    // Compute one time to validate the time zone: the cron library (Croner) does not check it earlier.
+    // The cron library (Croner) validates the time zone only when it computes a run time, so compute one now.
     times.nextRun(new Date(0))
     return times
   } catch (cause) {

@@ -32,8 +32,8 @@ import type { ScheduledRun } from './scheduled-run.ts'
  */
 const WAIT_MS_MAX = 30_000
 /**
- * If the next run is due within this time, the leader simply sleeps. During a longer wait it also watches for the
- * schedule's removal, so that it can give up the leadership to a new schedule of the same name.
+ * The longest wait for the next run during which the leader does not watch the store. During a longer wait, the leader
+ * watches for the schedule's removal, so that it can resign and let a new schedule of the same name start.
  */
 const UNWATCHED_MS = 1_000
 const RETRY_DELAY_MS = 1_000
@@ -52,7 +52,7 @@ interface LeaderOptions {
   readonly onRemoved: () => void
 }
 
-/** The run whose handler has started the current async context. */
+/** Tracks which scheduled run's handler, if any, the current code was called from. */
 const callingRun = new AsyncLocalStorage<HandlerRun>()
 
 type RunOutcome = Pick<RunRecord, 'result' | 'error' | 'errorDetails'>
@@ -71,8 +71,8 @@ export class ScheduleLeader {
    */
   #knownRemoval: Promise<Version | undefined>
   /**
-   * When this process became the leader. If this process declares a different schedule expression than the stored one,
-   * the stored expression applies to runs missed before this time, and the new one to later runs.
+   * When this process became the leader. If this process changes the schedule's cron expression or interval, the old
+   * definition applies to runs missed before this time, and the new definition to later runs.
    */
   #leadingSinceMs = 0
   #isDraining = false
@@ -105,14 +105,14 @@ export class ScheduleLeader {
   }
 
   /**
-   * Whether the calling code is inside the handler of the run in flight. If so, it must not wait for that run, which
-   * would deadlock.
+   * Whether the caller is inside the handler of the current run. Such a caller would deadlock if it waited for the run
+   * to finish.
    */
   get isCalledByHandler(): boolean {
     return this.#handler !== undefined && callingRun.getStore() === this.#handler
   }
 
-  /** Starts no further run. Resolves when the one in flight is recorded, or was abandoned. */
+  /** Stops starting new runs. Resolves once the current run has been recorded or abandoned. */
   async drain(): Promise<void> {
     this.#isDraining = true
     // Errors of the run are ignored here, because `lead` reports them.
@@ -133,8 +133,8 @@ export class ScheduleLeader {
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
     const next = this.#next(record)
     const waitMs = next.dueAt - runtime.clock.wallMs()
-    // The write is also conditional on the tombstone. Removing a schedule deletes its row, and without that condition
-    // this write could create the row again.
+    // The write is conditional on the schedule's removal marker (`tombstone`) as well as on its row. Otherwise the
+    // write could recreate the row of a schedule that has just been removed.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
     else if (!this.#isDraining) await (this.#inFlight = this.#run(next, row, lead))
@@ -228,8 +228,8 @@ export class ScheduleLeader {
     if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
       return
     if (Object.keys(outcome).length === 0) return
-    // A transaction in the handler may already have recorded the run as finished. That happened before the handler
-    // returned, so add its result or error to the record now.
+    // A transaction inside the handler may already have recorded the run as finished. The handler had not returned yet,
+    // so that record lacks its result or error. Add it now.
     const recorded = await this.#options.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }

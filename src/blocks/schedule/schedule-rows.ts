@@ -48,7 +48,7 @@ export async function readSchedule(
   return (await readScheduleRow(store, name, options)).record
 }
 
-/** Reads the stored state of a schedule. `row` is the comparison that makes a later update conditional on it. */
+/** Reads the stored state of a schedule. `row` holds the key and version, for a later compare-and-set. */
 export async function readScheduleRow(
   store: KeyValueStore,
   name: string,

@@ -8,7 +8,7 @@ import { dueTimesOf } from './due-times.ts'
 import { readRuns, readSchedule } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
-/** Clients of one store. `setClock` sets how far their wall clock is ahead. */
+/** Creates `count` clients that share one store. `setClock(ms)` puts their wall clock `ms` ahead of real time. */
 function clients(count: number) {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })

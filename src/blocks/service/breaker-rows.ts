@@ -19,7 +19,10 @@ export interface BreakerChange {
   readonly url?: string
   readonly route?: string
   readonly state: BreakerState
-  /** Set if the breaker counts as closed only because its instance was deregistered. */
+  /**
+   * Set if the service instance was deregistered. Its breaker is then reported as closed, although it has not
+   * recovered.
+   */
   readonly isGone?: boolean
   /** The name of the calling process. */
   readonly by: string
@@ -46,8 +49,9 @@ async function storeBreaker(context: BlockContext, change: BreakerChange, id: st
 }
 
 /**
- * Returns a function that stores the breaker state of a guard. Changes can be microseconds apart, so only one write is
- * in flight at a time, and the changes that arrive meanwhile are coalesced into the latest.
+ * Returns a function that stores the circuit breaker state of a function wrapped with `guard`. State changes can be
+ * microseconds apart, so only one write is in flight at a time. Of the changes that arrive during a write, only the
+ * latest is stored.
  */
 export function guardReporter(context: BlockContext, name: string): (state: BreakerState) => void {
   const { random, name: by = '' } = context.runtime

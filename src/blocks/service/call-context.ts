@@ -1,7 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../runtime/clock.ts'
 
-/** The deadline and the idempotency key of the running `guard` function or of the incoming HTTP request. */
+/**
+ * The deadline and idempotency key of the current call, which is either an incoming HTTP request or a call of a
+ * function wrapped with `guard`.
+ */
 export interface CurrentCall {
   /** Aborts when the deadline has passed, and the caller no longer waits for the result. */
   readonly signal: AbortSignal

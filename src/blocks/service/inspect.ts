@@ -16,7 +16,10 @@ export interface ServiceSummary {
 export const serviceNames = (store: KeyValueStore, options?: ReadOptions): AsyncIterable<string> =>
   listNames(store, SERVICES, options)
 
-/** The services and guards that have an instance or a circuit breaker that is not closed, ordered by name. */
+/**
+ * Lists services, and functions wrapped with `guard`, in name order. An entry is listed only if it has a registered
+ * instance or an open or half-open circuit breaker.
+ */
 export async function* listServices(
   store: KeyValueStore,
   options: ReadOptions,

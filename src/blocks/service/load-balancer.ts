@@ -76,8 +76,8 @@ export class LoadBalancer {
     const nowMs = this.#runtime.clock.monotonicMs()
     const all = this.#peersOf(instances)
     const healthy = all.filter((peer) => peer.breaker(route).wouldAdmit(nowMs))
-    // If more than half of the instances have an open circuit breaker, ignore the breakers and use every instance. The
-    // cause is probably not the instances, and the healthy ones could not take the whole load.
+    // If more than half of the instances have an open circuit breaker, ignore the breakers and use every instance. So
+    // widespread a failure probably has an external cause, and the few healthy instances could not take the whole load.
     const candidates = healthy.length * 2 < all.length ? all : healthy
     const untried = candidates.filter(({ instance }) => !tried.has(instance.id))
     const peer = this.#lessLoaded(untried.length > 0 ? untried : candidates, nowMs)
@@ -101,7 +101,7 @@ export class LoadBalancer {
     const { random } = this.#runtime
     if (peers.length < 2) return peers[0]
     const index = random.integer(0, peers.length - 1)
-    // The offset is at least 1, so the two instances differ.
+    // Pick the second instance at a random nonzero offset from the first, so that the two differ.
     const second = peers[(index + random.integer(1, peers.length - 1)) % peers.length]!
     const first = peers[index]!
     return second.load(nowMs) < first.load(nowMs) ? second : first

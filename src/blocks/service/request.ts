@@ -105,7 +105,8 @@ function targetOf(
   }
   const path = url.pathname + url.search
   if (url.username === '' && url.password === '') return { path }
-  // Decode the credentials to one character per byte: `URL` percent-encodes them, and `btoa` expects raw bytes.
+  // `URL` percent-encodes the credentials. Decode them to a binary string (one character per byte), which `btoa`
+  // expects.
   const bytes = `${url.username}:${url.password}`.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   )

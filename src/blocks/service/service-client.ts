@@ -136,7 +136,8 @@ export class ServiceClient {
       }
       if ('error' in result) lastError = result.error
       isUnknown ||= mayHaveHadEffect(result)
-      // An unread body would hold its connection. If cancelling fails, the connection is already closed.
+      // Discard the response body before retrying, because an unread body keeps its connection busy. An error here only
+      // means that the connection is already closed.
       if ('response' in result) void result.response.body?.cancel().catch(() => undefined)
       await sleep(runtime, delayMs, request.init.signal ?? undefined)
     }

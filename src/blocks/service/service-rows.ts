@@ -39,6 +39,9 @@ export function withoutCredentials(address: string): string {
   return url.username === '' && url.password === '' ? address : url.origin + url.pathname
 }
 
-/** Formats a URL for an error message. It may be unparsable, so everything before an `@` is redacted as a password. */
+/**
+ * Formats a URL for an error message, without credentials. Because the URL may be malformed, everything before the last
+ * `@` is redacted.
+ */
 export const describedUrl = (url: unknown): string =>
   described(typeof url === 'string' ? redactPasswords(url.replace(/^.*@/s, '***@')) : url)

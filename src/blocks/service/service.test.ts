@@ -218,7 +218,8 @@ test('an idempotent call is retried when the server resets a keep-alive connecti
   ])
   const call = async (method: string) => (await dure.service('idle').fetch('/', { method })).text()
   while (resets < 3) expect(await call('GET')).toBe('')
-  // The caller cannot know whether the server has read the request.
+  // Send POSTs until one hits a connection reset. Its outcome must be `unknown`, because the caller cannot know whether
+  // the server read the request.
   const posting = async (): Promise<void> => {
     for (const before = resets; resets === before; ) await call('POST')
   }

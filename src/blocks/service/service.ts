@@ -122,7 +122,7 @@ export class Service {
       hasFailed = response.status >= 500
       return response
     } catch (error) {
-      // A call that its caller aborted rejects with the caller's reason, and does not count as a failure.
+      // Only Dure's own errors count as failures. Any other error is the reason with which the caller aborted the call.
       hasFailed = error instanceof DureError
       throw error
     } finally {

@@ -58,9 +58,9 @@ export function jobOf(
 }
 
 /**
- * Fires the schedules for a page of due timer rows: adds their jobs, advances each schedule to its next occurrence, and
- * replaces its timer row. Returns false if another process changed one of the schedules first; the worker then finds
- * the remaining timers when it next reads the due ones.
+ * Fires the schedules that the given timer rows mark as due. For each schedule, it adds a job, advances to the next
+ * occurrence and replaces the timer row. Returns false if another process changed one of the schedules first. Timers
+ * that were not fired remain for the next scan.
  */
 export async function fireSchedules(firing: Firing, timers: readonly Comparison[]): Promise<boolean> {
   const { context, queue } = firing

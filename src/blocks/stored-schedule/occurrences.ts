@@ -11,7 +11,10 @@ interface Expression {
   nextMs: number
 }
 
-/** Computes occurrences. Cron arithmetic in a time zone is slow, and many schedules share an expression, so it is cached. */
+/**
+ * Computes the times at which schedules fire. Results are cached, because evaluating a cron expression in a time zone
+ * is slow and many schedules share an expression.
+ */
 export class Occurrences {
   readonly #expressions = new Map<string, Expression>()
 
@@ -31,8 +34,8 @@ export class Occurrences {
   }
 
   /**
-   * Returns a schedule's effective state from its definition row and its state row. If `put` has changed the expression
-   * without updating the state row, the next occurrence is computed for the new expression.
+   * Returns a schedule's effective state. The stored state may be missing, or outdated because `schedules.put` has
+   * since changed the cron expression or interval. In both cases, the next occurrence is derived from the definition.
    */
   stateOf({ settings: { when }, firstAt }: Definition, stored: State | undefined): State {
     if (stored?.when === when) return stored
@@ -41,5 +44,5 @@ export class Occurrences {
   }
 }
 
-/** The id of the job of an occurrence, which is also its idempotency key. */
+/** Returns the id, and idempotency key, of the job that a schedule adds for its occurrence at `dueAt`. */
 export const jobIdOf = (id: string, dueAt: number): string => `${id}/${dateOf(dueAt).toISOString()}`

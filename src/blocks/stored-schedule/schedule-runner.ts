@@ -59,7 +59,7 @@ class ScheduleRunner {
     return this.#task.loop(this.#signal, () => this.#step())
   }
 
-  /** Fires all schedules whose timers are due. If none is due, it waits until the first one is. */
+  /** Fires all schedules that are due. If there are none, waits until the next schedule becomes due. */
   async #step(): Promise<void> {
     const { store, runtime } = this.#context
     const signal = this.#signal

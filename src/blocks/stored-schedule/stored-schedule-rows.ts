@@ -20,7 +20,7 @@ export const SCHEDULES_PER_PAGE = limits.commitOperationsMax / 2
 const TIME_DIGITS = 12
 const TIMER = /^[^\0]*\0[^\0]*\0[^\0]*\0([\da-f]{12})\0([^\0]+)$/
 
-/** The schedule settings that `put` stores. They are JSON, so the field names are fixed. */
+/** The settings that `schedules.put` stores. They are stored as JSON, so the fields must not be renamed. */
 export interface Settings {
   /** The cron expression or the interval, in the text form of `DueTimes.text`. */
   readonly when: string
@@ -35,18 +35,18 @@ export interface Settings {
 export interface Definition {
   readonly settings: Settings
   /**
-   * The time of the first occurrence after the `put`. It is used as the next due time until the schedule's state row
-   * has been updated to the new expression.
+   * The time of the first occurrence after this definition was stored. It serves as the next due time while the
+   * schedule's state row is missing or still refers to a previous cron expression or interval.
    */
   readonly firstAt: number
   readonly data: Uint8Array
 }
 
-/** The progress of a schedule. The times are those of occurrences, without the offset of `spreadMs`. */
+/** The progress of a schedule. All times are nominal occurrence times, before the delay that `spreadMs` adds. */
 export interface State {
   /** The cron expression or interval from which `dueAt` was computed. */
   readonly when: string
-  /** The next occurrence, or `NEVER`. */
+  /** The time of the next occurrence, or `NEVER` if the schedule has no further occurrence. */
   readonly dueAt: number
   readonly isPaused?: boolean | undefined
   /** The latest occurrence that was fired or skipped. Every future `dueAt` is after it. */
@@ -62,9 +62,12 @@ export interface ScheduleRows {
   readonly id: string
   readonly definition: Definition | undefined
   readonly state: State | undefined
-  /** The decoding error, if the definition row or the state row is malformed. That row's field is then undefined. */
+  /**
+   * The decoding error, if the schedule's definition row or state row is malformed. `definition` or `state`,
+   * respectively, is then undefined.
+   */
   readonly error: unknown
-  /** Comparisons that hold as long as neither row changes. */
+  /** Commit conditions that hold only while the schedule's definition row and state row are unchanged. */
   readonly comparisons: readonly Comparison[]
 }
 
@@ -120,7 +123,7 @@ export const putState = (queue: string, id: string, state: State): Operation => 
   value: utf8(JSON.stringify(state)),
 })
 
-/** The operation that stores the timer; none if there is no timer. */
+/** Returns the operation that writes the timer's row, or an empty list if `timer` is undefined. */
 export const putTimer = (queue: string, timer: Timer | undefined): Operation[] =>
   timer === undefined ? [] : [{ kind: 'put', key: timerKey(queue, timer), value: new Uint8Array() }]
 

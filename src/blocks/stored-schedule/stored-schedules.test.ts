@@ -10,8 +10,8 @@ const MINUTE = 60_000
 const EACH_MINUTE = { everyMs: MINUTE }
 
 /**
- * Starts a process ten seconds into a minute, which counts as minute 0. The returned `minutes` array records the
- * scheduled minute of each job that runs.
+ * Starts a process ten seconds after a whole minute on the clock. For each job that runs, the returned `minutes` array
+ * records its scheduled time, in minutes since that whole minute.
  */
 async function setUp({ start, sleep, runtime }: Processes) {
   await sleep(MINUTE - (runtime.clock.wallMs() % MINUTE) + 10_000)

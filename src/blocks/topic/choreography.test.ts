@@ -55,7 +55,7 @@ test('events with one key are correlated across topics, with their state in each
     ]),
   )
 
-  // The event has been replayed, but not yet handled.
+  // Replay the dead letter. That only queues the event, so Bob's saga must not count as done.
   for await (const letter of rooms.deadLetters('bank')) await letter.replay()
   expect(['running', 'stuck']).toContain((await story.get('bob'))!.state)
 })

@@ -129,8 +129,8 @@ async function groupsOf(
   const found: ((event: LogEvent) => Handling)[] = []
   for await (const group of listNames(store, `+group\0${topic}\0`, readOptions)) {
     const rows = new GroupRows(topic, group)
-    // Read the dead letters first, then the replayed events, then the committed progress. A replayed event moves
-    // through these rows in that order, so one that moves meanwhile may be seen twice but is not missed.
+    // A replayed event moves from the dead letters to the replay rows, and then counts as handled. Read the rows in the
+    // same order, so that an event that moves between the reads is not missed (at worst, it is seen twice).
     const errors = new Map<string, string>()
     for await (const row of store.range(rows.deadLetters, readOptions)) {
       const { event, error } = decodeDeadLetter(row)

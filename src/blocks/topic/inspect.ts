@@ -60,8 +60,9 @@ export async function topicNames(
 }
 
 /**
- * Detects that a topic's events are in Kafka although this process only has the store's built-in log. The evidence is a
- * consumer group with offsets that the built-in log cannot have, or an event that the outbox relay has forwarded.
+ * Whether a topic's events are in Kafka, as detected by a process that uses only the store's built-in log. There are
+ * two signs: a consumer group's offsets lie outside the built-in log, or the outbox relay has forwarded events for the
+ * topic.
  */
 export async function isInExternalLog(
   store: KeyValueStore,
@@ -105,8 +106,8 @@ export async function logOf(
 }
 
 /**
- * Treats a check that fails with `forbidden` as false, because a user with a role for one topic may not be allowed to
- * read the rows that it needs.
+ * Treats a check that fails with `forbidden` as false. A user whose role covers only one topic may lack read access to
+ * the rows that the check needs.
  */
 const falseIfForbidden = (check: Promise<boolean>): Promise<boolean> =>
   check.catch((error: unknown) => {

@@ -1,4 +1,4 @@
-// Option names of Kafka clients, message brokers and job queues, each with the way to do the same in Dure.
+// Maps option names from Kafka clients, message brokers and job queues to advice on how to do the same in Dure.
 
 const each = (names: readonly string[], advice: string): Record<string, string> =>
   Object.fromEntries(names.map((name) => [name, advice]))

@@ -84,8 +84,8 @@ export class Publications implements WriteSet {
   }
 
   /**
-   * Adds the events to the transaction's commit, except those whose idempotency key was already used. The commit is
-   * conditional on those checks, so the transaction is retried if a key is used or expires meanwhile.
+   * Adds the events to the transaction's commit, except those whose idempotency key was already used. If one of the
+   * idempotency keys is used or expires before the commit, the transaction conflicts and is retried.
    */
   async addTo({ operations, comparisons }: Changes): Promise<void> {
     for (const [name, topic] of this.#topics) {

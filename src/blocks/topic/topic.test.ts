@@ -20,7 +20,7 @@ interface Process {
   readonly store: KeyValueStore
 }
 
-/** Creates processes that share a store and a log. The part of an event before `:` is its key. */
+/** Creates simulated processes that share a store and a log. Their events are strings of the form `key:value`. */
 function processes(count: number, partitions = 1): Process[] {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
@@ -36,7 +36,7 @@ function processes(count: number, partitions = 1): Process[] {
   })
 }
 
-/** Collects events, and waits for a number of distinct ones. */
+/** Collects handled events, and lets a test wait until a given number of distinct events has arrived. */
 class Seen {
   readonly all: string[] = []
   readonly #different = new Set<string>()
@@ -93,7 +93,8 @@ test('members of a group share its events, even as members join and leave', asyn
   }
   await seen.until(300)
   await first[Symbol.asyncDispose]()
-  // On a busy machine a member can lose its lease, and another member then receives the event again.
+  // Ignore duplicates: on a busy machine a member can lose its lease, and its event is then redelivered to another
+  // member.
   expect([...new Set(seen.all)].toSorted()).toEqual(events.toSorted())
 })
 
@@ -107,7 +108,7 @@ test('the unfinished events of a crashed member are delivered to the next one', 
   })
   for (const data of ['a:1', 'a:2', 'a:3']) await one.topic.publish(data)
   await begun.until(2)
-  // Simulates a crash, as the other members see it.
+  // Close the member's session, which looks like a crash to the other members.
   await one.session.close()
   const seen = new Seen()
   await using _second = await two.topic.subscribe('mails', ({ data }) => seen.add(data))

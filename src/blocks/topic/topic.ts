@@ -91,8 +91,9 @@ export interface SubscribeOptions<Data> {
   /** The delay before a retry: milliseconds, or a function of the number of the attempt that has failed. */
   readonly backoffMs?: BackoffMs | undefined
   /**
-   * While the circuit breaker is open, failures do not count against `attempts`. This exemption ends `outageMs` after
-   * an event's first failure (default one hour), and all of its attempts then count. 0 disables the circuit breaker.
+   * How long an event can survive an outage (default one hour). Failures that occur while the circuit breaker is open
+   * do not count against `attempts`, until this long after the event's first failure. From then on, all its failures
+   * count. 0 disables the circuit breaker.
    */
   readonly outageMs?: number
   /**
@@ -440,8 +441,9 @@ export class Topic<Data> {
   }
 
   /**
-   * Computes an event's ordering key from its data as consumers receive it, after the schema. If that yields no key,
-   * because the schema strips a field, it falls back to the key of the data that the caller provided.
+   * Computes an event's ordering key by applying the `key` option to the schema-validated data, which is what consumers
+   * receive. If that fails, for example because the schema strips the field, the key is computed from the publisher's
+   * original data (`providedKey`).
    */
   async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
     let key: string | undefined
@@ -473,7 +475,7 @@ export class Topic<Data> {
   }
 }
 
-/** Runs `compute` now. The returned function gives its result, or throws its error. */
+/** Calls `compute` immediately, and returns a function that later returns the result or rethrows the error. */
 function outcomeOf<Value>(compute: () => Value): () => Value {
   try {
     const value = compute()

@@ -4,9 +4,9 @@ import type { Clock } from '../../runtime/clock.ts'
 const STRONG_AFTER_CONFLICT_MS = 1_000
 
 /**
- * Chooses the consistency level for the reads of transactions. The commit validates every read, so reads are normally
- * `eventual`: the contacted node responds without a quorum round, which halves the latency. If that node lags or other
- * clients write the same keys, commits fail, and reads are then `strong` for a second.
+ * Chooses the consistency level for the reads of transactions. Reads are normally `eventual`, which saves a quorum
+ * round trip and halves the latency. That is safe because the commit validates every read. After a commit fails
+ * validation, because a node lags or another client wrote the same key, reads are `strong` for one second.
  */
 export class AdaptiveConsistency {
   readonly #clock: Clock

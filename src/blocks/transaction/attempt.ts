@@ -71,8 +71,8 @@ export class Attempt implements Tx, Staging {
   #hasEnded = false
 
   /**
-   * `mayBeStaged` is true if the attempt is part of an application's SQL transaction, and the store can stage writes
-   * there: record them now, and apply them once that transaction has committed.
+   * `mayBeStaged` is true if the attempt runs inside the application's SQL transaction and the store supports staged
+   * writes. A staged write is recorded in the SQL transaction, and applied after that transaction commits.
    */
   constructor(source: ReadSource, mayBeStaged = false) {
     this.#mayBeStaged = mayBeStaged
@@ -234,8 +234,8 @@ export class Attempt implements Tx, Staging {
   }
 
   /**
-   * Reads an internal row of a building block as part of this transaction, with the same conflict detection as
-   * `tx.get`, and buffers the `put` that `update` returns.
+   * Performs a read-modify-write of one of Dure's internal rows within this transaction. `update` receives the current
+   * value, and can return a `put` to buffer. Conflicts are detected as for `tx.get`.
    */
   async updateRow<Result>(
     space: string,
@@ -297,8 +297,8 @@ export class Attempt implements Tx, Staging {
   }
 
   /**
-   * The keys that the attempt has used, if its commit can be batched with those of other transactions; otherwise
-   * undefined. Batching requires that it uses only single keys of keyspaces: no ranges, indexes or other writes.
+   * The keys that the attempt has read or written, for batching its commit with those of other transactions. Undefined
+   * if the commit cannot be batched, as when the attempt uses ranges or indexes, or writes outside keyspaces.
    */
   get batchKeys(): string[] | undefined {
     if (!this.#isBatched || this.#hasOtherWrites || this.ranges.length > 0) return undefined
@@ -357,8 +357,9 @@ export class Attempt implements Tx, Staging {
   }
 
   /**
-   * Builds the writes in the form that is applied later, once the application's SQL transaction has committed. `claims`
-   * and the writes of `tx.confirm` form the `fence`: if a claim is already lost, nothing is staged.
+   * Builds the attempt's writes as staged commits, which are applied after the application's SQL transaction commits.
+   * The result's `fence` holds `claims` and the writes of `tx.confirm`. The store checks the fence first, and stages
+   * nothing if a claim has been lost.
    */
   async staged(claims: readonly Comparison[]): Promise<StagedCommits> {
     const commits: StagedCommit[] = []

@@ -11,7 +11,7 @@ function onSharingStore(body: (dure: Dure) => Promise<void>): Promise<void> {
   return inVirtualTime(({ start }) => {
     const { dure } = start()
     dure.store.prefersSharedCalls = (key) => !text(key).endsWith('apart')
-    // The first transaction of a process is never batched.
+    // Keep one transaction open throughout the test, because a transaction is batched only while another one is open.
     const first = Promise.withResolvers<void>()
     const open = dure.transact(() => first.promise)
     return body(dure).finally(() => {

@@ -11,8 +11,8 @@ interface QueuedTicket extends Ticket {
 }
 
 /**
- * Prevents starvation on contended keys. A transaction that had a conflict goes before the newer transactions of this
- * process that use the same keys. Such transactions run in the order in which they had their first conflict.
+ * Prevents starvation on contended keys. A transaction that had a conflict gets priority over this process's newer
+ * transactions on the same keys. Conflicted transactions retry in the order of their first conflict.
  */
 export class ConflictQueue {
   /** The transactions that had a conflict and have not finished, oldest first. */

@@ -11,15 +11,15 @@ const CONFLICTS_MAX = 6
 /** A key stops counting as contended when its average number of conflicts per transaction falls below this. */
 const CONFLICTS_MIN = 0.05
 /**
- * The shortest pause on a contended key. Shorter ones are skipped: timers cannot wait less, and each pause costs
- * another run of the transaction's function.
+ * The minimum pause before a contended key is updated again. Shorter pauses are skipped, because they are below the
+ * timer resolution and every pause forces the transaction's function to run again.
  */
 const PAUSE_MS_MIN = 1
 const PAUSE_MS_MAX = 500
 const FORGET_AFTER_MS = 2_000
 const KEYS_MAX = 1_024
 
-/** What `ContentionPacer` needs to know about a transaction that has committed. */
+/** The statistics of a committed transaction, from which `ContentionPacer` estimates how contended its keys are. */
 export interface PacedCommit {
   /** The keys that the transaction both read and wrote, with the versions that it read. */
   readonly updates: ReadonlyMap<string, Version>
@@ -40,9 +40,9 @@ interface ContendedKey {
 }
 
 /**
- * Makes processes take turns on a contended key, without any state in the store. After a commit, this process leaves
- * the key to the others for a pause that grows with its recent conflicts. All contenders see about the same conflict
- * rate, so their pauses are similar, and only a few of them compete at any time. See `DESIGN.md`.
+ * Makes processes take turns on a contended key, without any state in the store. After committing to the key, a process
+ * pauses before updating it again; more recent conflicts mean a longer pause. All processes see about the same conflict
+ * rate, so their pauses are similar, and only a few compete at any time. See `DESIGN.md`.
  */
 export class ContentionPacer {
   readonly #clock: Clock
@@ -76,8 +76,8 @@ export class ContentionPacer {
       const before = this.#keys.get(name)
       const average = smoothed(before?.conflicts ?? 0, Math.min(conflicts?.get(name) ?? 0, CONFLICTS_MAX))
       const key: ContendedKey = {
-        // If no other process has written the key since this process last did, the pause was unnecessary, so halve the
-        // conflict estimate to shorten the next one.
+        // An unchanged version means that no other process has written the key since our last commit. Halve the
+        // conflict estimate in that case, so that this process pauses less between its updates.
         conflicts: before?.version === readVersion ? average / 2 : average,
         attemptMs: smoothed(before?.attemptMs ?? attemptMs, attemptMs),
         version,
@@ -99,8 +99,8 @@ export class ContentionPacer {
 const smoothed = (average: number, latest: number): number => average + SMOOTHING * (latest - average)
 
 /**
- * How long this process waits after a commit before it updates the contended key again. The pause is quadratic in the
- * conflict rate, so that it stays short for two contenders and still spreads out dozens of them.
+ * How long this process waits after a commit before it updates the contended key again. The pause grows quadratically
+ * with the conflict rate, so that it is short for two competing processes but long enough for dozens.
  */
 const pauseMs = ({ conflicts, attemptMs }: ContendedKey): number =>
   Math.min(2 * conflicts * (1 + conflicts) * attemptMs, PAUSE_MS_MAX)

@@ -39,9 +39,9 @@ export class Creations implements WriteSet {
   }
 
   /**
-   * Buffers an item, and starts checking whether it exists while the transaction's function continues. Inside an SQL
-   * transaction, the check is postponed: the writes may end up staged (applied after the SQL commit), and then no read
-   * is needed.
+   * Buffers the creation of an item, and starts a background read to check whether the item already exists. Inside an
+   * SQL transaction the read is postponed, because it is unnecessary if the writes are staged (applied conditionally
+   * after the SQL commit).
    */
   add(creation: Promise<Creation>): void {
     this.#creations.push(creation)

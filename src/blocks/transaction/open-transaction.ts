@@ -42,9 +42,9 @@ const ADVICE =
   'pass a pg client after BEGIN, a postgres.js, Kysely, Drizzle or Prisma transaction, or { query(text, values) }'
 
 /**
- * Adapts the application's SQL transaction to the store's interface. Throws `invalid` if it can detect that no
- * transaction is open, because the write would then commit immediately and survive a rollback. If the result has no
- * `getTransactionStatus`, the store asks the server before it writes.
+ * Adapts the application's SQL transaction to the store's interface. Throws `invalid` if `tx` is known not to be in an
+ * open transaction, because a write would then commit immediately and survive a rollback. If the client library does
+ * not expose that status, the store asks the database server before writing.
  */
 export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueStore): SqlTransaction {
   if (guarantees.sqlTransactions !== true) {

@@ -5,8 +5,8 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 
 /**
- * A block that writes in the commit of a transaction, such as a queue, a topic or a saga. The block's public object holds it as its
- * `[internal]` member. This is all that the transaction knows of the block.
+ * The interface through which a queue, a topic or a saga adds writes to a transaction. Each of these objects exposes it
+ * as its `[internal]` member, so transactions need not know their concrete classes.
  */
 export interface Participant<Data = unknown, Options = unknown> {
   /** The method of `Dure` that creates the block, such as `queue`. */
@@ -26,7 +26,10 @@ export interface Staging {
   writeSet<Writes extends WriteSet>(type: WriteSetClass<Writes>): Writes
 }
 
-/** Buffered writes of one kind. An attempt that does not commit drops them, so buffering must have no other effect. */
+/**
+ * The writes of one kind, such as published events, that a transaction has buffered. They are discarded if the attempt
+ * does not commit, so buffering must have no side effects.
+ */
 export interface WriteSet {
   /** Adds the writes to the commit, with a comparison for each key that was read. A rejection fails the transaction. */
   addTo(commit: Changes): Promise<void>
@@ -38,8 +41,9 @@ export interface WriteSet {
 }
 
 /**
- * The constructor of a `WriteSet`. If `mayBeStaged` is true, the write set must not read from the store before `addTo`,
- * because `toStaged` may be called instead and needs no reads.
+ * The constructor of a `WriteSet`. `mayBeStaged` is true if the writes might be deferred until an SQL transaction
+ * commits (`toStaged`). Deferred writes need no reads, so the write set must then postpone its reads until `addTo` is
+ * called.
  */
 export type WriteSetClass<Writes extends WriteSet = WriteSet> = new (
   read: ReadKey,

@@ -61,7 +61,7 @@ export class ReadSet {
     return this.#reads
   }
 
-  /** Starts one request for those of the keys that the attempt has neither requested nor written yet. */
+  /** Fetches `keys` in one request, skipping those that the attempt has already requested or written. */
   request(keys: readonly UsedKey[]): void {
     const unread = keys.filter(({ fetched, isWritten }) => fetched === undefined && !isWritten)
     for (const chunk of chunksOf(unread)) this.#startFetch(chunk)
@@ -95,8 +95,8 @@ export class ReadSet {
   }
 
   /**
-   * Returns whether all reads match a single state of the store at some time since the first read. That is the case if
-   * no key or range has changed since it was read. Rejects if the store cannot be read.
+   * Returns whether the attempt's reads form a consistent snapshot, by checking that no key or range has changed since
+   * it was read. Rejects if the store cannot be read.
    */
   async isConsistent(): Promise<boolean> {
     if (this.#requestCount <= 1 && !this.#mayBeStale) return true
@@ -121,7 +121,8 @@ export class ReadSet {
     const fetched = this.#fetch(keys.map(({ key }) => key)).then((all) => {
       for (let i = 0; i < all.length; i++) keys[i]!.stored ??= all[i]
     })
-    // Code that awaits the read gets the error. This prevents an unhandled rejection if the function never awaits it.
+    // Prevent an unhandled rejection if the transaction never awaits this read. Code that awaits it still gets the
+    // error.
     fetched.catch(ignore)
     for (const used of keys) {
       // The same key may occur twice in `keys`.

@@ -2,9 +2,9 @@ import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 
 /**
- * Warns if one request uses the same idempotency key for two transactions, so that one of them was skipped as a
- * duplicate. The store cannot tell that mistake from a retry, but a request has no reason to retry a transaction that
- * has already succeeded.
+ * Warns if a request handler uses one idempotency key for two transactions, which causes the second to be skipped as a
+ * duplicate. To the store this looks like a retry. But within one request it is almost certainly a mistake, because the
+ * first transaction has already succeeded.
  */
 export class ReusedKeys {
   readonly #context: BlockContext

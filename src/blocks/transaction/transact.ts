@@ -123,8 +123,8 @@ export class Transactions {
       readPolicy: this.#readPolicy,
       commitBatcher: this.#commitBatcher,
     })
-    // Writes in an application's SQL transaction may be deferred until it commits (staged), but not with an idempotency
-    // key: the caller must learn now whether another call has used that key.
+    // Inside the application's SQL transaction, writes can be staged: deferred until that transaction commits. An
+    // idempotency key rules this out, because the caller must learn now whether the key was already used.
     const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
     this.#openCount++
     let ticket: Ticket | undefined
@@ -136,16 +136,17 @@ export class Transactions {
           return earlier.result as Result
         }
         const { consistency } = this.#readPolicy
-        // Batch with concurrent transactions, except after a recent conflict (when reads are `strong`), because one
-        // conflict costs every transaction in its batch an extra round trip.
+        // Batch with concurrent transactions, unless there was a recent conflict (`consistency` is then `strong`). A
+        // conflict in a batch costs every transaction in it an extra round trip.
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
         const batcher = canBatch ? this.#readBatcher : undefined
         const attempt = new Attempt(
           { store, options: () => run.callOptions(), consistency, batcher },
           mayBeStaged,
         )
-        // A call inside an SQL transaction never waits in the conflict queue. It keeps the store's write lock after a
-        // conflict, and the transactions ahead of it need that lock, so it would deadlock.
+        // Skip the conflict queue if this call has already waited in it, or runs inside an SQL transaction. An SQL
+        // transaction keeps the store's write lock after a conflict, so waiting for other transactions that need the
+        // lock would deadlock.
         const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(attempt, () => skipsQueue || !this.#mustWait(attempt))
         if (done !== undefined) {
@@ -174,8 +175,8 @@ export class Transactions {
   }
 
   /**
-   * Whether a new transaction must wait before it commits: a local transaction that had a conflict has priority on its
-   * keys, or it is another process's turn on a contended key.
+   * Whether a new transaction must wait before it commits. It must if a conflicted transaction in this process has
+   * priority on its keys, or if this process is pausing on a contended key to let other processes write.
    */
   #mustWait(attempt: Attempt): boolean {
     if (!this.#conflicts.isEmpty && this.#conflicts.isReserved(attempt.keys)) return true
@@ -230,7 +231,10 @@ class TransactionCall<Result> {
   #conflicts: Map<string, number> | undefined
   /** Whether the last attempt failed because another process had written a key that it updates. */
   #hasLostKey = false
-  /** Whether the call is at the head of the conflict queue, so that its conflicts come from other processes. */
+  /**
+   * Whether the call has reached the head of this process's conflict queue. If so, any further conflict is with another
+   * process.
+   */
   isFirstInProcess = false
   /** How many times the function has run. */
   attempts = 0
@@ -261,8 +265,8 @@ class TransactionCall<Result> {
   /** Waits before the next attempt, after a conflict with another process. */
   backOff(): Promise<void> {
     const { runtime } = this.#context
-    // After a conflict on a key that this call updates, the delay does not grow with each attempt. The winning
-    // processes already pause after their commits, and a loser that backed off exponentially would starve.
+    // If another process won a key that this call updates, use a delay that does not grow. With exponential backoff the
+    // loser would starve, and contention is already limited because winners pause after their commits.
     const draw = runtime.random.next()
     const delayMs = this.#hasLostKey
       ? backoffMs({ ...CONFLICT_BACKOFF, firstMs: Math.max(this.#attemptMs, 1) }, 0, draw)
@@ -306,8 +310,9 @@ class TransactionCall<Result> {
     if ('error' in outcome) {
       // The function may have thrown because its reads were inconsistent. In that case it is retried.
       if (!(await this.#validateReads(attempt))) return undefined
-      // The function may also have thrown because it saw this transaction's own writes, already committed by another
-      // call with the same idempotency key or by a commit that got no response. Then return the stored result.
+      // The transaction may already have committed, through another call with the same idempotency key or a commit
+      // whose response was lost. Seeing its own writes could have made the function throw, so return the stored result
+      // if there is one.
       const earlier = await storedResult?.read(this.#context.store, this.callOptions())
       if (earlier !== undefined) return earlier as { readonly result: Result }
       throw outcome.error
@@ -360,8 +365,8 @@ class TransactionCall<Result> {
     try {
       changes = await attempt.changes(claims)
     } catch (error) {
-      // Building the commit failed, for example on an invalid value. Report that only if the reads were consistent;
-      // otherwise the value may come from inconsistent reads, so retry.
+      // Building the commit failed, for example because a value is invalid. Inconsistent reads could have produced that
+      // value, so retry in that case, and throw only if the reads were consistent.
       if (await this.#validateReads(attempt)) throw error
       return undefined
     }
@@ -434,8 +439,9 @@ class TransactionCall<Result> {
     const { store } = this.#context
     const { storedResult, commitBatcher } = this.#request
     const names = attempt.batchKeys
-    // `names` lists the keys on which commits in one batch could conflict. Claim rows can be left out: only
-    // `tx.confirm` writes them, and a transaction that uses it is never batched.
+    // `names` lists the keys on which the commits in a batch could conflict, so add the idempotency key's row. The rows
+    // of held claims need not be listed: only `tx.confirm` writes them, and transactions that call it are never
+    // batched.
     if (storedResult !== undefined) names?.push(text(storedResult.comparison.key))
     const isBatchable = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
     if (names !== undefined && comparisons.every(isBatchable) && operations.every(isBatchable)) {

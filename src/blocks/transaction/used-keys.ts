@@ -3,8 +3,8 @@ import type { Stored } from '../../ports/key-value/key-value-store.ts'
 /**
  * A key that a transaction has read or written.
  *
- * This is a class for speed. If a first burst of transactions survives a garbage collection, V8 allocates all later
- * objects of the same literal in old space (pretenuring), and collections take eight times as long.
+ * This is a class because an object literal is slower. If a literal's first objects survive a garbage collection, V8
+ * allocates all later ones in old space (pretenuring), which makes collections take eight times as long.
  */
 export class UsedKey {
   readonly keyspace: string

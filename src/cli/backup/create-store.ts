@@ -33,8 +33,8 @@ import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
 import { layoutOf } from '../cluster/layout.ts'
 
 /**
- * The error codes after which a partly written target is deleted even with the `resume` option: either another attempt
- * could not use it, or the disk is full and needs the space.
+ * The error codes after which the partly written store is deleted, even if `resume` is set. After `corrupt` or
+ * `comparison-failed` it cannot be resumed, and after `disk` its space must be freed.
  */
 const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed', 'disk'])
 
@@ -50,7 +50,7 @@ export interface CreateOptions {
   readonly shape: StoreShape
   readonly purpose: Purpose
   readonly header: BackupHeader
-  /** Yields the backup rows for a node. It is called only once for all nodes that hold the same Raft groups. */
+  /** Yields the backup rows for a node. If several nodes hold the same Raft groups, it is called only for the first. */
   readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
   readonly lacksExpiryIndex?: boolean
   readonly signal: AbortSignal
@@ -92,8 +92,8 @@ export async function createStore(options: CreateOptions): Promise<CreatedStore>
   // removes everything in it.
   if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
-  // Handles an error on the storage engine's background thread. No caller is waiting there who could get a rejection,
-  // so this cleans up and lets the process exit.
+  // Handles an error on the storage engine's background thread. There is no promise to reject, so remove the partial
+  // output and call `onDiskFailure`, which ends the process.
   const abort = (error: Error): void => {
     cleanUp(into, isNew)
     options.onDiskFailure(error)

@@ -29,7 +29,8 @@ const columns = (...titles: readonly string[]): Column[] =>
  * blank lines. Returns an empty string if the backup has neither.
  */
 export function contentsText({ keyspaces, keyspaceCount, blocks }: BackupContents, style: Style): string {
-  // If the table cannot show all keyspaces, prefer incomplete ones, then those that were created with settings.
+  // If the table cannot show all keyspaces, prefer those whose backup is incomplete, and then those of a kind other
+  // than the default, `strong`.
   const rank = ({ consistency, kind }: BackedUpKeyspace): number =>
     consistency === 'incomplete' ? 0 : kind === 'strong' ? 2 : 1
   const chosen = new Set(keyspaces.toSorted((a, b) => rank(a) - rank(b)).slice(0, KEYSPACES_MAX))
@@ -83,7 +84,7 @@ function blockRow({ kind, count, names }: BackedUpBlock): Cell[] {
   return [{ text: kind.replace('-', ' ') }, { text: formatCount(count) }, { text: fitting.join(', ') + more }]
 }
 
-/** Formats the name of a lock or an election for the terminal. Such a name can be any string. */
+/** Makes the name of a lock or an election safe to print, by replacing control characters and truncating it. */
 function shown(name: string): string {
   const printable = name === '' ? '""' : name.replace(/\p{Cc}/gu, '?')
   return printable.length > NAME_WIDTH_MAX ? `${printable.slice(0, NAME_WIDTH_MAX)}…` : printable

@@ -7,11 +7,11 @@ export const CALM_MS = 1_000
 export interface ChaosPlan {
   readonly services: readonly string[]
   /**
-   * The time between ticks. Each tick injects a fault with the given `probability`. After a fault, the interval starts
-   * when the service has recovered.
+   * The time between chances to inject a fault. Each time, a fault is injected with the given `probability`. After a
+   * fault, the next interval starts only once the service has recovered.
    */
   readonly intervalMs: number
-  /** The chance of a fault at each tick. */
+  /** The probability of injecting a fault each time `intervalMs` has passed. */
   readonly probability: number
   readonly faults: readonly ServiceFault[]
   readonly forMs: number
@@ -26,7 +26,10 @@ export interface PlannedFault {
   /** When to inject the fault: the time since the start of the run, not counting the time that earlier faults took. */
   readonly afterMs: number
   readonly fault: ServiceFault
-  /** A random number in [0, 1) that selects the process to hit, as a fraction of the list of processes. */
+  /**
+   * A random number in [0, 1) that selects the target process: multiplied by the number of processes, it gives an
+   * index.
+   */
   readonly place: number
 }
 

@@ -13,8 +13,8 @@ const REGISTER_INTERVAL_MS = 3_000
 const RUN_MS = 20
 
 /**
- * Sends SIGCONT from a detached process, so that a paused program resumes even if this process is killed. It is
- * needed on platforms where the kernel does not end a child with its parent.
+ * Resumes a paused program after `afterMs` by sending it SIGCONT from a detached helper process. Without the helper,
+ * killing this process would leave the program paused forever, on platforms where a child outlives its parent.
  */
 export function continueLater({ pid }: Pick<ChildProcess, 'pid'>, afterMs: number): void {
   const script = 'sleep "$0"; kill -CONT "$1"'

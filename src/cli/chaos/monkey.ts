@@ -63,7 +63,7 @@ export class Monkey {
       const victim = readVictim(value)
       if (this.#plan.services.includes(victim.service)) found.push(victim)
     }
-    // Sort by service first, so that a seed hits the same services although the ids are random.
+    // Process ids are random, so sort by service name first. The same seed then selects the same services in every run.
     return found.sort((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
   }
 
@@ -156,8 +156,8 @@ export class Monkey {
   }
 
   /**
-   * A circuit breaker stays open for some seconds after its instance recovers. Wait, so that this fault's report
-   * includes its closing.
+   * Waits until the callers' circuit breakers for `service` have closed, which happens some seconds after the service
+   * recovers. The fault's report then includes those state changes.
    */
   async #untilBreakersClose(service: string, signal: AbortSignal): Promise<void> {
     const untilMs = performance.now() + CLOSING_MS_MAX

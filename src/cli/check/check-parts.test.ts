@@ -7,7 +7,10 @@ import { checkLinearizableOnThreads } from './check-parts.ts'
 const KEYS = 40
 const WRITES = 60
 
-/** Registers that are alternately written and read. The last read of `wrongKey` returns a stale value. */
+/**
+ * Builds a history in which several registers are alternately written and read. If `wrongKey` is set, the last read of
+ * that register returns a stale value.
+ */
 function registers(wrongKey?: number): RecordedHistory {
   const events: HistoryEvent[] = []
   const call = (key: number, f: string, value: number | null, answer: number | null): void => {

@@ -34,9 +34,9 @@ const TURN_GROWTH = 16
 const OPERATIONS_AT_ONCE = 2_000
 
 /**
- * Checks a history for linearizability like `checkLinearizable`, with its independent parts spread over threads. Each
- * part first gets only a few search steps, so that a valid part that is slow to check cannot delay finding an invalid
- * one that is quick to check.
+ * A multithreaded version of `checkLinearizable`, which checks the independent parts of a history in parallel. Each
+ * part starts with a small search budget, so that a slow part cannot delay finding an obvious violation in another
+ * part.
  */
 export async function checkLinearizableOnThreads(
   history: RecordedHistory,
@@ -52,8 +52,8 @@ export async function checkLinearizableOnThreads(
 }
 
 /**
- * Checks independent parts of the history on the calling thread, each with the initial limit of search steps, until
- * `aloneMs` has passed.
+ * Runs the single-threaded first phase of the check, for at most `aloneMs`. Each independent part of the history gets a
+ * budget of `FIRST_STEPS` search steps. Parts that remain undecided are returned in `open`.
  */
 function beginAlone(
   parts: readonly AnyPart[],

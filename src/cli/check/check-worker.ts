@@ -64,7 +64,7 @@ function checkSessions({ input: { source, chunks }, request, limits }: CheckJob)
   const { name: model, consistency } = nameCheck(request, { origin: 'isolation' })
   const history = readIsolationHistory(chunks ?? readChunks(source))
   const result = checkLevel(history, consistency, budgetOf(limits))
-  // Each transaction counts as a call and a return.
+  // Report two events per transaction: its invocation and its completion.
   const events = 2 * history.transactions
   const read = {
     format: 'isolation',

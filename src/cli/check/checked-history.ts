@@ -6,7 +6,7 @@ export interface HistoryRead {
   readonly format: HistoryFormat
   readonly origin: HistoryOrigin
   readonly events: number
-  /** Whether the values were interpreted as key-value pairs. */
+  /** Whether each operation's value in the history was interpreted as a `[key, value]` pair. */
   readonly keyed: boolean
   /** Whether the events' timestamps contradict their order in the file. */
   readonly timesDisagree?: boolean

@@ -52,8 +52,8 @@ export function renderVerdict(checked: CheckedHistory, { style, columns }: Verdi
 }
 
 /**
- * Selects the anomalies to show in full. It prefers the first anomaly of each kind to the second of any kind, and keeps
- * the original order.
+ * Selects the anomalies to show in full: first one of each kind, then others up to the limit. The result keeps their
+ * original order.
  */
 function mostRelevant(anomalies: readonly Anomaly[]): readonly Anomaly[] {
   const first = new Map(anomalies.toReversed().map((anomaly) => [anomaly.name, anomaly]))

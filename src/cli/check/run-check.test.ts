@@ -16,7 +16,10 @@ function job(history: string, memoryBytes: number, seconds = 60): CheckJob {
 
 const never = new AbortController().signal
 
-/** Additions with unknown outcomes, and a read of the sum of some of them. Finding that subset takes a long time. */
+/**
+ * Builds a counter history that is slow to check. Its additions all have unknown outcomes, so the checker must search
+ * their subsets for one that sums to the value that was read.
+ */
 function hard(adds: number): string {
   const events: object[] = []
   for (let i = 0; i < adds; i++)
@@ -31,8 +34,8 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
     { length: 200_000 },
     (_, i) => `{"process":${i},"type":"invoke","f":"add","value":1}`,
   )
-  // Every thread gets a base amount of memory on top of its limit. A negative limit offsets that amount, so that the
-  // thread runs out of memory.
+  // The checker thread gets a fixed memory allowance in addition to the requested limit. Pass a negative limit to
+  // cancel most of that allowance, so that the thread runs out of memory.
   const { result, history } = await runCheck(job(many.join('\n'), -230 * MIB), never)
   expect(result).toMatchObject({
     verdict: 'unknown',

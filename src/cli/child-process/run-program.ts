@@ -51,8 +51,8 @@ export async function runProgram(
       child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal!]))
     })
   } finally {
-    // Terminate the program's descendants too. A shell exits on SIGTERM, but the command that it was running would
-    // otherwise continue after Dure has released the lock under which it runs.
+    // Terminate the program's descendants too. If the program is a shell, SIGTERM ends only the shell, and its current
+    // command would keep running after Dure has released the lock that protects it.
     family?.kill('SIGTERM')
     while (!isKilled && family?.living().size) await delay(POLL_MS)
     clearTimeout(kill)

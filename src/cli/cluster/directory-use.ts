@@ -17,8 +17,8 @@ export function requireOneStore(directory: string): void {
 }
 
 /**
- * Throws a `data-directory` error if the directory belongs to an embedded store or a single node, because a new cluster
- * in it would ignore that data.
+ * Throws a `data-directory` error if the directory already holds the data of an embedded store or of a standalone node.
+ * A local cluster started there would ignore that data.
  */
 export function requireClusterDirectory(directory: string): void {
   const path = join(directory, IDENTITY_NAME)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { type NodeOverview, overviewNotices } from './overview.ts'
 
-/** A responding node, with the fields that the notices use. */
+/** Builds the overview of a running node, with only the status fields that `overviewNotices` reads. */
 const running = (node: number, version: string, copiesDiffer?: boolean): NodeOverview => ({
   node,
   process: 'running',

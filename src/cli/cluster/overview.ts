@@ -71,8 +71,8 @@ const newestStatus = (nodes: readonly NodeOverview[]): NodeStatus | undefined =>
   nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]
 
 /**
- * Returns the ids of the learners (non-voting members). It asks the most up-to-date node's status, because a node that
- * was just added does not know its own role yet.
+ * Returns the ids of the learners (non-voting members), according to the most up-to-date node. Each node's own status
+ * is not used, because a node that was just added does not know its role yet.
  */
 export function learnersOf(nodes: readonly NodeOverview[]): ReadonlySet<number> {
   const learners = newestStatus(nodes)?.members.filter(({ role }) => role === 'learner') ?? []

@@ -70,8 +70,8 @@ export async function observeRemoteNodes(
 }
 
 /**
- * Returns the leader if it can serve requests. A leader that this command cannot reach still counts, as long as a
- * follower is connected to it.
+ * Returns the leader, or undefined if there is none or it has lost its majority. If the CLI cannot reach the leader
+ * itself, a follower's report that it is connected to the leader is accepted instead.
  */
 export function servingLeader(nodes: readonly RemoteNode[]): { node: number; term: number } | undefined {
   const statuses = nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.term - a.term)
@@ -84,7 +84,10 @@ export function servingLeader(nodes: readonly RemoteNode[]): { node: number; ter
   return hasMajority ? { node: view.leader_id, term: view.term } : undefined
 }
 
-/** Explains why members have no status, in the cases where the table's "no answer" would not be enough. */
+/**
+ * Returns notes to print with the status table, explaining why a node's status is missing. A node that is simply down
+ * gets no note, because the table already shows "no answer".
+ */
 export function remoteNotices(nodes: readonly RemoteNode[]): Cell[] {
   return nodes.flatMap(({ node, error }): Cell[] => {
     if (error === null) return []

@@ -285,13 +285,13 @@ async function showDashboard(context: CommandContext, url: string, { json }: Glo
 }
 
 /**
- * Whether `port` is among the HTTP ports of the cluster's nodes. Node ids determine those ports and are never reused,
- * so a new node may eventually need the dashboard's port.
+ * Whether `port`, the dashboard's port, lies in the range of the nodes' HTTP ports. That range grows as nodes are
+ * replaced, because a node's port is derived from its id and ids are never reused.
  */
 const isPortConflict = (file: ClusterFile, port: number): boolean =>
   port >= file.basePort && port <= file.basePort + Math.max(...membersOf(file))
 
-/** The option that other commands need to find this cluster. */
+/** Returns the `--directory` option that other commands need to find this cluster, or '' for the default directory. */
 const whereOption = ({ directory }: GlobalOptions): string =>
   resolve(directory) === resolve('./data/local') ? '' : ` --directory ${directory}`
 

@@ -18,8 +18,8 @@ export function parseAddress(flag: string, text: string): StoreAddress {
   if (scheme === 'postgres' || scheme === 'postgresql')
     return { kind: 'postgres', url: text, name: withoutSecrets(text) }
   const name = redactArgument(text)
-  // Recognize text that looks like a mistyped network address or connection string, so that it is rejected instead of
-  // being treated as a directory path.
+  // Text that looks like a network address or a connection string does not count as a path. A mistyped address is then
+  // rejected, instead of being used as a directory name.
   const isPath =
     text !== '' && !/^[\w.-]+:\d+(,|$)|^(postgres(ql)?|etcd|https?):|\b(host|dbname|password)=/.test(text)
   if (scheme === undefined && isPath) return { kind: 'directory', path: text, name }

@@ -8,7 +8,7 @@ export class Checksum {
   rows = 0
   sizeBytes = 0
 
-  /** Adds a row. `number` is any further value that must be equal in both stores, such as the row's version. */
+  /** Adds a row to the checksum. `number` is an optional extra value to hash, such as the row's version. */
   add(key: Uint8Array, value: Uint8Array, number = 0): void {
     this.#head.writeUInt32BE(key.length, 0)
     this.#head.writeUInt32BE(value.length, 4)

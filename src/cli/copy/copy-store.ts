@@ -4,7 +4,9 @@ import type { Sink, Transferred } from './sink.ts'
 import type { Snapshot, Source } from './sources.ts'
 import { Survey } from './survey.ts'
 
-/** The time between two snapshots that are compared, and between two checks for running programs. */
+/**
+ * The pause between checks that the source store is idle, meaning that its data is unchanged and no program uses it.
+ */
 const QUIET_MS = 500
 
 export interface CopyOptions {
@@ -47,9 +49,9 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     if (source.isLocked) return
     const earlier = snapshot
     snapshot = await idleSnapshot(source, options)
-    // If the source is not a Dure cluster, an unchanged commit counter proves that nothing was written. On a Dure
-    // cluster the rows must be compared: leaderless keyspaces have no counter, and the counter advances even while the
-    // cluster is idle.
+    // If the source is another engine (`isConverted`), an unchanged commit counter proves that nothing was written. A
+    // Dure cluster needs the row comparison below: its counter advances even when idle, and does not cover leaderless
+    // keyspaces.
     if (snapshot.isConverted && snapshot.header.index === earlier.header.index) return
     const later = await surveyOf(snapshot, 'checking the source')
     const written = later.writtenSince(survey)
@@ -77,8 +79,8 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
 }
 
 /**
- * Takes a snapshot once no program is connected to the source, unless `allowConnected` is set. Even an idle worker
- * counts: it writes nothing now, but would later run the same jobs as the workers of the target.
+ * Waits until no program is connected to the source (unless `allowConnected` is set), and takes a snapshot. Even an
+ * idle worker must disconnect, or it would later run jobs that the target's workers also run.
  */
 async function idleSnapshot(source: Source, options: CopyOptions): Promise<Snapshot> {
   const deadlineMs = performance.now() + options.waitMs

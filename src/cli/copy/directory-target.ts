@@ -80,8 +80,8 @@ async function fill(
 }
 
 /**
- * Whether a row is part of the checksum that verifies the copy. Service registrations are excluded, because the copy
- * drops them all, even those with a TTL (see `Isolation`).
+ * Whether a row is included in the checksum that verifies the copy. Service registrations are excluded because they are
+ * never copied (see `Isolation`).
  */
 const isVerified = (row: Row): boolean => isApplicationRow(row) && internalSpaceOf(row.key) !== '+service'
 

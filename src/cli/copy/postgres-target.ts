@@ -93,8 +93,8 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
   const groups = [header, ...(header.partitions ?? []), ...(header.keyspaces?.primary ?? [])]
   const counter = groups.reduce((highest, { index }) => Math.max(highest, index), 0) + RESTORED_INDEX_GAP
   const isolation = new Isolation(counter, purpose)
-  // An interrupted attempt is resumed only if this fingerprint matches. For a restore it includes the version counter,
-  // because the rows that a restore adds use the counter as their version.
+  // The sink resumes an interrupted attempt only if that attempt began with the same string. For a restore, the string
+  // includes `counter`, because a restore adds rows that have `counter` as their version.
   const resumedRows = await sink.begin(`${purpose === 'copy' ? 'copy' : counter} ${survey.fingerprint}`)
   const [written, found] = [new Checksum(), new Checksum()]
   for await (const rows of isolation.isolate(snapshot.chunks())) {
@@ -115,7 +115,8 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
     written.requireEqual(found, target.name)
     await transfer.beforeFinish()
   } catch (error) {
-    // Discard the rows only if they may be wrong. After any other error, the next attempt can keep them.
+    // Discard the written rows only if they failed verification or the source has changed. After any other error, keep
+    // them so that the next attempt can resume.
     if (error instanceof DureError && (error.code === 'corrupt' || error.code === 'comparison-failed'))
       await sink.discard()
     throw error
@@ -131,8 +132,7 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
 function addRecords(checksum: Checksum, records: readonly StoreRecord[]): void {
   for (const record of records) {
     if (record.kind === 'sequence') checksum.add(record.key, NOTHING, record.last)
-    // The checksum includes only whether a row has a TTL (as the sign of its version), because the remaining time
-    // changes.
+    // A row's remaining TTL keeps changing, so hash only whether it has one. A TTL is encoded by negating the version.
     else checksum.add(record.key, record.value, record.ttlMs === undefined ? record.version : -record.version)
   }
 }

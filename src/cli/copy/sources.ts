@@ -94,8 +94,8 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
 }
 
 /**
- * Refuses a copy because the requested etcd prefix contains a store with a longer key prefix. The copy strips only the
- * requested prefix, so that store's programs would not find their keys in the target.
+ * Throws because the etcd keys under `keyPrefix` include another Dure store, under the longer `nestedPrefix`. A copy
+ * strips only `keyPrefix` from the keys, so that store's clients would not find their data in the target.
  */
 function refuseNested(keyPrefix: string, nestedPrefix: string): never {
   const [asked, found] = [JSON.stringify(keyPrefix), JSON.stringify(nestedPrefix)]
@@ -216,8 +216,8 @@ function clusterSource(
 }
 
 /**
- * Holds a snapshot of the source in a temporary backup file. A copy reads the snapshot several times, and a node limits
- * how long it keeps one open.
+ * Holds a snapshot of the source in a temporary backup file. The file is needed because a copy reads the snapshot
+ * several times, and a node keeps a snapshot open only for a limited time.
  */
 class TemporaryBackup {
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-copy-'))

@@ -11,8 +11,8 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { Checksum } from './checksum.ts'
 
 /**
- * The internal key spaces that describe a cluster's nodes and links. Nodes write these rows without any client
- * request, and a new cluster rewrites some of them.
+ * The internal key spaces that hold cluster metadata instead of application data. They can change without any client
+ * write: nodes update them on their own, and a newly created cluster rewrites some of them.
  */
 const NODE_SPACES: ReadonlySet<string | undefined> = new Set([
   ...['+copies', '+partitions', '+primary', '+pause', '+sealed', '+transaction', '+audit'],
@@ -30,13 +30,16 @@ export const isApplicationRow = (row: Row): boolean =>
 
 /** Statistics and checksums of a snapshot, collected in one pass before anything is written. */
 export class Survey {
-  /** By keyspace: the checksum of the rows without a TTL, which change only when a program writes. */
+  /**
+   * The checksum of each keyspace's rows that have no TTL. Such rows never expire, so a different checksum proves a
+   * write.
+   */
   readonly #permanent = new Map<string, Checksum>()
   /** For each Raft group, the version and keyspace of its most recently written row that has a TTL. */
   readonly #newestExpiring = new Map<number, { readonly version: number; readonly keyspace: string }>()
   /** For each internal key space, the number of its rows in the first Raft group. */
   readonly spaces = new Map<string, number>()
-  /** The names of the keyspaces whose kind is `split`, `leaderless` or `primary`. */
+  /** The names of the keyspaces that are partitioned (`split`), leaderless or primary-replica (`primary`). */
   readonly distributedKeyspaces: string[] = []
   rows = 0
   idempotencyRecords = 0

@@ -18,7 +18,9 @@ const OWNER_NAME = 'copy.pid'
 const LAYOUT_NAME = 'copy.json'
 
 interface Layout {
-  /** The Raft groups that each node holds, with the node's `tablesKey`, as one string for comparison. */
+  /**
+   * A string that describes which Raft groups each node holds. Two copy attempts are compatible only if it is equal.
+   */
   readonly groups: string
   /** The Raft log index at which each group's data was copied. */
   readonly indexes: readonly number[]
@@ -53,9 +55,9 @@ function isRunning(pid: number): boolean {
 }
 
 /**
- * Marks the directory as being written by this process, and decides whether to reuse the storage tables of an
- * interrupted attempt. They are reused if they hold the same Raft groups and no table's log index is ahead of this
- * attempt's, because an index cannot be lowered. Their rows need no check: `ResumingSeeder` corrects them.
+ * Marks the directory as being written by this process, and keeps or deletes the storage tables of an interrupted
+ * attempt. The tables are kept if they hold the same Raft groups at log indexes no higher than this attempt needs,
+ * because a log index cannot be lowered. Outdated rows in them are corrected later by `ResumingSeeder`.
  */
 export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): void {
   writeFileSync(join(staging, OWNER_NAME), String(process.pid), { flush: true })
@@ -74,8 +76,8 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
 }
 
 /**
- * Empties the file that names this process as the writer of an unfinished directory. The operating system may later
- * reuse the process id, and the copy would then seem to be still running.
+ * Clears this process's id from the PID file of an unfinished copy. Otherwise the copy would appear to be still running
+ * once the operating system reused that id.
  */
 export function endAttempt(target: DirectoryTarget): void {
   if (ownerOf(target) === process.pid) writeFileSync(ownerFileOf(target), '')

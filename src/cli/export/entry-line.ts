@@ -35,9 +35,12 @@ export function entryLine({ key, value, siblings }: Entry): string {
 }
 
 /**
- * Formats the `encoding` and `value` fields of an export line. A JSON value is embedded unchanged, but written as a
- * string in two cases: if the line could not preserve its whitespace, and if it is a sibling (a concurrent value),
- * whose exact text could otherwise be read back only with a custom JSON scanner.
+ * Formats the `encoding` and `value` fields of an export line. A JSON value is normally embedded as it is. It is
+ * written as a string if it has line breaks or surrounding whitespace, which embedding would lose, or if `mayEmbed` is
+ * false.
+ *
+ * `mayEmbed` is false for siblings (concurrent values), because recovering their exact embedded text would need a
+ * custom JSON scanner.
  */
 function valueFields(value: Uint8Array, mayEmbed: boolean): string {
   const { encoding, text } = showValue(value)

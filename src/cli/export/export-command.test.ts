@@ -46,7 +46,7 @@ async function stored(keyspace: string): Promise<string[]> {
 
 const numbered = (count: number) => put(Array.from({ length: count }, (_, i) => [`k${i}`, `${i}`] as const))
 
-/** A store whose first scans lose their snapshot after 300 rows. */
+/** Returns a factory for stores whose first `times` range scans fail with `snapshot-expired` at row 300. */
 const losingSnapshots = (times: number) => (): KeyValueStore => {
   const inner = open()
   let left = times

@@ -60,7 +60,7 @@ export function writeAtomically<Result>(
 ): Promise<Result> {
   return explained(path, 'check that its directory exists, is writable and has free space', async () => {
     const replaced = await existing(path)
-    // Replace the target of a symbolic link, not the link.
+    // If `path` is a symbolic link, replace the file that it points to and keep the link.
     const final = replaced === undefined ? path : await realpath(path)
     const partial = `${final}.${randomBytes(4).toString('hex')}.partial`
     const file = await open(partial, 'ax', replaced?.mode)

@@ -36,8 +36,8 @@ type Chunks = AsyncIterable<string | Uint8Array>
 const SCAN_ATTEMPTS = 3
 
 /**
- * Exports a keyspace. The scan always writes to a file, and the store is closed before a pipe gets its first byte. So a
- * slow reader cannot make the snapshot expire, and a failed scan outputs nothing.
+ * Exports a keyspace. Output for a pipe is first written to a temporary file, and sent only after the scan has
+ * finished. This way a slow reader cannot make the scan's snapshot expire, and a failed scan outputs nothing.
  */
 export async function runExport(
   context: CommandContext,
@@ -83,8 +83,8 @@ async function writeLines(
   const settings = store.guarantees.leaderless ? await settingsOf(store, keyspace, call) : undefined
   const isLeaderless = settings?.copy === 'quorum'
   const hasSiblings = isLeaderless && settings.conflicts === 'siblings'
-  // In a leaderless keyspace, a range read queries all nodes. To match it, read each key's siblings (concurrent values)
-  // from all replicas: `read` is the number of replicas that must respond.
+  // `read` is the read quorum for fetching each key's siblings (concurrent values). Require all replicas, so that the
+  // siblings are as current as the range scan, which queries all nodes of a leaderless keyspace.
   const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
   const isSnapshot = !isLeaderless && !(settings?.copy === 'consensus' && consistency === 'eventual')
   const progress = new Progress(context.shell.stderr)

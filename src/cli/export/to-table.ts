@@ -3,8 +3,8 @@ import type { FileRecord } from '../import/read-records.ts'
 import { jsonMembers } from './json-members.ts'
 
 /**
- * The cells of one row. The fields of the value are stored separately, because a field may have the same name as a
- * built-in column (`key`, `value` or `siblings`).
+ * The cells of one CSV row. `own` holds the built-in columns (`key`, `value`, `siblings`), and `fields` holds the
+ * fields of the exported value. They are separate maps because a field can have the name of a built-in column.
  */
 interface Cells {
   readonly own: ReadonlyMap<OwnColumn, string>
@@ -43,7 +43,7 @@ export async function* toTable(
     while (fields.includes(name)) name = `_${name}`
     return name
   })
-  // Cells with any common separator are quoted, because a spreadsheet may be set to split at several.
+  // Quote any cell that contains a comma, a semicolon or a tab, because a spreadsheet may be set to split on all three.
   const options = { delimiter: separator, record_delimiter: '\r\n', quoted_match: /[,;\t\r\n]/ }
   // Excel reads a file as UTF-8 only if it has a byte order mark.
   yield `\ufeff${stringify([[...ownNames, ...fields].map(asText)], options)}`
@@ -113,8 +113,9 @@ function cellOf(json: string): string {
 }
 
 /**
- * Puts an apostrophe before text that a spreadsheet would run as a formula, also with full-width signs or after
- * whitespace. The `escape_formulas` option of csv-stringify would turn negative numbers into text too.
+ * Prevents formula injection by prefixing an apostrophe to text that a spreadsheet would evaluate, including formulas
+ * that start with whitespace or a full-width sign. csv-stringify's `escape_formulas` is not used, because it would also
+ * turn negative numbers into text.
  */
 const asText = (text: string): string =>
   /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/.test(text) && !/^-\d+(\.\d+)?$/.test(text) ? `'${text}` : text

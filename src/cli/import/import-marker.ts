@@ -33,13 +33,17 @@ export class ImportMarker {
       const { sha256 } = JSON.parse(text(found.value)) as { readonly sha256?: string }
       return sha256 !== undefined && sha256 === (await sha256Of(this.#import.file))
     }
-    // Markers written by earlier versions have only the size. Upgrade such a marker to a checksum.
+    // Earlier Dure versions identified an imported file by its size alone. If such a marker exists, store the checksum
+    // now.
     if (!(await this.#store.get(this.#key(sizeBytes), this.#options)).exists) return false
     await this.finish(await sha256Of(this.#import.file))
     return true
   }
 
-  /** Invalidates any earlier marker, because the store may now hold only part of the file. */
+  /**
+   * Call this before an import starts. It invalidates the record of any earlier completed import, because an
+   * interruption would leave the store with only part of the file.
+   */
   async begin(): Promise<void> {
     await this.#store.put(this.#key(), utf8('{}'), this.#options)
   }

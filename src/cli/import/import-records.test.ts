@@ -40,7 +40,7 @@ test('of several records with one key the last stays, though batches may overtak
   const inner = new ReferenceStore(new ReferenceModel())
   const commits: Promise<unknown>[] = []
   const store = replaceCalls(inner, {
-    // Every other commit is slow.
+    // Delay every second commit.
     commit: async (transaction, call) => {
       if (commits.push(Promise.resolve()) % 2 === 1) await new Promise((resolve) => setTimeout(resolve, 5))
       return inner.commit(transaction, call)
@@ -107,7 +107,8 @@ test('what stops half way says how much is written, and again completes it', asy
   let commits = 0
   const store = replaceCalls(inner, {
     commit: (transaction, call) => {
-      // The error's "Nothing was changed" is true only of this commit: earlier commits have written records.
+      // Fail the fourth commit. Its "Nothing was changed" is not true of the whole import, because earlier commits have
+      // written records.
       if (++commits === 4) throw new DureError('disk', 'the disk is full. Nothing was changed')
       if (commits === 3) throw new DureError('closed', 'the node is gone', { outcome: 'unknown' })
       return inner.commit(transaction, call)

@@ -49,9 +49,9 @@ const WAITING_BYTES_MAX = 4 << 20
  * Writes records to a keyspace concurrently. If several have the same key, the last one wins. Honors the store's
  * `retryAfterMs` and retries transient errors, which is safe because writing a record is idempotent.
  *
- * Errors: the first error that cannot be retried, or `invalid` with the number of a record that cannot be written, in
- * which case all earlier records are written. The message says how many were written, and the outcome is `failed`
- * only if none was.
+ * Throws the first error that cannot be retried. For an unusable record, it writes all earlier records and then throws
+ * `invalid` with the record's number. Every error says how many records were written; its `outcome` is `failed` only if
+ * none were.
  */
 export async function importRecords(
   store: KeyValueStore,
@@ -117,7 +117,7 @@ function keyedEntry({ record, json }: FileRecord, template: KeyTemplate, keyspac
   checkJsonDepth(json)
   const key = encodeKey(keyspace, template(record, json))
   const written = utf8(json)
-  // Remove whitespace before rejecting a record as too large.
+  // If the record exceeds the value size limit, strip its JSON whitespace in case that makes it fit.
   return { key, value: written.length <= limits.valueBytesMax ? written : utf8(compactJson(json)) }
 }
 

@@ -65,8 +65,8 @@ const siblingsTarget = (store: KeyValueStore): ImportTarget => ({
     const { operation, siblings } = batch[0]!
     if (siblings === undefined) return plainTarget(store).write(batch, options)
     const { key, value, ttlMs } = operation
-    // Every put below replaces only the state that is read here, not the other puts. The store therefore treats the
-    // puts as concurrent, and keeps all their values as siblings.
+    // Use this one read as the causal context of every put below. No put then supersedes another, so the store keeps
+    // all their values as siblings (concurrent values).
     const replaces = await store.get(key, options)
     for (const one of [value, ...siblings]) await store.put(key, one, { ...options, ttlMs, replaces })
     return undefined
@@ -99,8 +99,8 @@ function crdtTarget(store: KeyValueStore, type: ValueType, replicas: number): Im
         await store.update!(key, changes, options)
       } catch (cause) {
         if (type === 'set' || !(cause instanceof DureError) || cause.outcome !== 'unknown') throw cause
-        // Report this failure as not retryable. The unconfirmed counter update may still be applied after a retry has
-        // read the counter, and the amount would then be added twice.
+        // Do not retry a counter update whose outcome is unknown. It could still apply after the retry has read the
+        // counter, and the amount would then be added twice.
         const message = `the update of a counter was not confirmed (${cause.message})`
         throw new DureError('unavailable', message, { cause, outcome: 'unknown', retryable: false })
       }

@@ -162,8 +162,9 @@ class Scanner {
   }
 
   /**
-   * Reports an unterminated record, checking its encoding first: in some code pages the last byte of a character
-   * equals a backslash, which would escape the closing quote.
+   * Throws for an unterminated record. If the record is not valid UTF-8, the encoding is reported as the cause: in
+   * encodings such as Shift JIS, a character can end with the backslash byte, which appears to escape the closing
+   * quote.
    */
   #refuseUnended(found: string): never {
     try {

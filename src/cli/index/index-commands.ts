@@ -107,7 +107,7 @@ async function drop(
       )
     }
     await confirmRemoval(context, { name, effect: `deletes ${subject}`, yes: options.yes })
-    // A large index takes many commits, so the drop as a whole has no timeout.
+    // Pass no timeout, because dropping a large index takes many commits.
     const rows = new Keyspace(store, keyspace, {}, { store, runtime: nodeTime })
     await rows.dropIndex(name, { signal: context.shell.interrupted })
   })

@@ -4,8 +4,8 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
 /**
- * The index definitions are read with eventual consistency, which needs no leader. Otherwise this check could delay a
- * write that does not need a leader itself.
+ * The options for reading index definitions. Eventual consistency needs no leader, so a missing leader cannot make the
+ * index check delay a write that would succeed without one.
  */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
@@ -28,8 +28,8 @@ export async function indexWarnings(
     stored = await storedIndexes(store, keyspace, { ...READING, signal })
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    // No warning in these cases: a role that covers only some keys is not allowed to read the index definitions, and
-    // the command itself reports Ctrl-C.
+    // Two errors need no warning. `forbidden` is expected for a user whose role covers only some keys, and Ctrl-C is
+    // reported by the command itself.
     if (hasCode(error, 'forbidden') || signal.aborted) return {}
     return { unique: `could not check whether ${keyspace} has unique indexes: ${error.message}` }
   }

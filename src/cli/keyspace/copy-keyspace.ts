@@ -29,7 +29,7 @@ import type { Expiries } from './keyspace-expiries.ts'
 
 const CONCURRENT_WRITES = 64
 const NAMED_MAX = 5
-/** Upper bound on how much later a copied key with a TTL expires than the key that it was copied from. */
+/** A key's copy in the target keyspace is expected to expire at most this long after the original key. */
 const EXPIRY_LAG_MS_MAX = 60_000
 const NO_DEADLINES: ReadonlyMap<string, number> = new Map()
 
@@ -164,8 +164,8 @@ const counted = (keys: number): string => `${formatCount(keys)} ${keys === 1 ? '
 const named = ({ key }: Entry): string => JSON.stringify(printable(text(key)))
 
 /**
- * Merge-joins the source and target keyspaces by key, yielding pairs of entries. A source entry is as stored; a target
- * entry is in the target's representation (see `convert`).
+ * Merge-joins the source and target keyspaces by key. Yields `[source entry, target entry]`, with undefined for a side
+ * that lacks the key. Only the target entry has been normalized with `convert`.
  */
 async function* pairs(
   source: Side,
@@ -187,9 +187,8 @@ function convertedOrKept(entry: Entry, target: Side): Entry {
 }
 
 /**
- * Checks, before anything is written, that the target keyspace can hold every source key, and contains only data from
- * an earlier run of this same copy. An interrupted run leaves exactly that, so it can be resumed without a stored
- * position.
+ * Checks, before anything is written, that the target keyspace can hold every source key and that its current data is a
+ * subset of the source. An interrupted copy leaves such a subset, so it can be resumed without stored progress.
  */
 async function survey(source: Side, target: Side): Promise<Digest> {
   const digest = new Digest()

@@ -191,7 +191,7 @@ async function create(
   const settings = settingsFrom(given)
   const { timeoutMs } = options
   const weakened = await withStore(context, options, 'keyspace create', (store) =>
-    // The monitor has no listener, because this command itself prints the warning about too few replicas.
+    // Pass a silent monitor. It would otherwise warn about too few replicas, which this command reports itself below.
     createKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
       timeoutMs,
     }),

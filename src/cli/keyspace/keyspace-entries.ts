@@ -11,8 +11,8 @@ import { limits } from '../../ports/key-value/limits.ts'
 
 const PAGE_KEYS = 100
 /**
- * The size limit for a key's values in a keyspace that keeps siblings (concurrent values). It is below the normal
- * limit, because siblings are stored together in one value, in base64 and with their version vectors.
+ * The total size limit for one key's siblings (concurrent values). It is below the normal value limit because all
+ * siblings share one stored value, with the overhead of base64 and version vectors.
  */
 const SIBLING_BYTES_MAX = limits.valueBytesMax * 0.7
 
@@ -136,7 +136,8 @@ export async function writeEntry(
     )
     return
   }
-  // Puts that all replace the same earlier read count as concurrent, so the store keeps their values as siblings.
+  // Give all puts the same causal context, so that none supersedes another and the store keeps their values as
+  // siblings.
   const replaces = entry.parts.length > 1 ? { replaces: await store.get(key, call) } : {}
   for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces, ttlMs })
 }

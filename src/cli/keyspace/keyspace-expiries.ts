@@ -16,8 +16,8 @@ export interface Expiries {
   /** When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. */
   readonly deadlinesMs: Map<string, number>
   /**
-   * Whether some keys might be attached to leases. For PostgreSQL and etcd, it is known only whether the store has any
-   * live lease.
+   * Whether some keys might be attached to leases. For PostgreSQL and etcd this is not known per key, so it is true
+   * whenever the store has any live lease.
    */
   mayHaveLeases: boolean
 }
@@ -52,7 +52,7 @@ export async function readExpiries(
 
 function addressOf({ connect, etcd, postgres, directory }: GlobalOptions): StoreAddress | undefined {
   if (postgres !== undefined) return { kind: 'postgres', url: postgres, name: 'PostgreSQL' }
-  // With `isSecure: false` no scheme is added, so each endpoint keeps the URL scheme that it was given.
+  // `isSecure: false` does not disable TLS. It leaves the endpoints unchanged, including any `https://` prefix.
   if (etcd !== undefined) return { kind: 'etcd', hosts: etcd, isSecure: false, name: 'etcd' }
   return connect === undefined ? { kind: 'directory', path: directory, name: directory } : undefined
 }
@@ -65,10 +65,12 @@ async function expiriesIn(snapshot: Snapshot, keyspaces: readonly string[]): Pro
     deadlinesMs: new Map<string, number>(),
     mayHaveLeases,
   }))
-  // The remaining TTLs are counted from now, which is later than the snapshot, so no copied key expires early.
+  // Count each key's remaining TTL from now instead of from the earlier snapshot time. A copied key can then expire
+  // slightly late, but never early.
   const nowMs = performance.now()
   /**
-   * The clock of each Raft group at the snapshot, against which its keys expire. It is stored in the group's first row.
+   * Each Raft group's clock reading at the snapshot, taken from the group's first row. The expiry times of a group's
+   * keys refer to that clock.
    */
   const logTimesMs = new Map<number, number>()
   for await (const rows of snapshot.chunks()) {

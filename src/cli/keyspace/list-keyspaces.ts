@@ -12,10 +12,14 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { describeGuarantee, describeSettings, weakenedFields } from './describe-settings.ts'
 
-/** The maximum number of ordinary keyspaces that are listed. Finding each name costs one read. */
+/**
+ * The maximum number of ordinary keyspaces (those not created with settings) to list. Finding each name costs one read.
+ */
 const ORDINARY_MAX = 1_000
 
-/** `dure keyspace list`: the keyspaces that were created with settings, and then the ordinary ones that have keys. */
+/**
+ * Implements `dure keyspace list`. It lists the explicitly created keyspaces first, then all others that contain keys.
+ */
 export async function listKeyspaces(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const reading = { timeoutMs, consistency: 'eventual' } as const

@@ -87,7 +87,8 @@ async function move(
     async (cluster) => {
       cluster.requireUp(options.on)
       const moved = await begin(cluster)
-      // Match the partition's successors too, because another operator may have split or moved it in the meantime.
+      // Also match the partitions that have replaced this one, because another operator may have split or moved it
+      // meanwhile.
       const isIt = ({ id, parents = [] }: Partition) =>
         id === moved.id || parents.some((parent) => parent.id === moved.id)
       return partitionsOf(await cluster.arrived(isIt)).find(isIt)!
@@ -174,7 +175,10 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
 
 const HANDOVER_POLL_MS = 300
 
-/** Nodes of an older version can drain only partitions, so refuse if there are other kinds of keyspace. */
+/**
+ * Throws `unsupported` if the cluster has leaderless or primary-replica keyspaces. It is for draining on older Dure
+ * versions, which can move only partitions off a node.
+ */
 async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
   const made = [...(await createdKeyspaces(store, call))]
   const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)

@@ -26,9 +26,9 @@ export interface MovingCluster extends Cluster {
   /** Throws `unavailable` if one of the nodes was unreachable when the command started. */
   requireUp(nodes: readonly NodeId[]): void
   /**
-   * Waits until the chosen partitions are on the nodes that the partition map assigns, and the layout satisfies
-   * `isPlanned`. There is no timeout, because large partitions take long to copy, but a partition without a leader
-   * fails the wait.
+   * Waits until the partitions selected by `isChosen` have moved to their assigned nodes, and the layout satisfies
+   * `isPlanned`. There is no overall timeout, because large partitions take long to copy. Rejects if a partition stays
+   * without a leader for `LEADERLESS_MS_MAX`.
    */
   arrived(
     isChosen: (partition: Partition) => boolean,

@@ -139,8 +139,8 @@ async function connectSides(
 }
 
 /**
- * Refuses to link a cluster that was restored from a backup while `peer` is still linked with the original cluster and
- * the original is running. In that case the restore is only a rehearsal, not a disaster recovery.
+ * Throws if `copy` was restored from the backup of a cluster that is still running and linked with `peer`. Such a
+ * restore is probably a rehearsal, and must not take over the original cluster's replication link.
  */
 async function requireOriginalGone(
   context: CommandContext,

@@ -35,9 +35,10 @@ const TAIL_LINES = 8
 const LINE_CHARACTERS_MAX = 64 << 20
 
 /**
- * Runs nodes as child processes, each in its own process group, so that signals also reach the children of a wrapper
- * script and Ctrl-C in the terminal reaches none of them. Remaining children are killed when this process exits, by
- * the kernel if this process is itself killed.
+ * Runs nodes as child processes. Each node gets its own process group, so that signals sent to it also reach its
+ * subprocesses, and Ctrl-C in the terminal does not reach it.
+ *
+ * This process kills any remaining nodes when it exits. If it is killed itself, the kernel kills them.
  */
 export class ChildLauncher implements NodeLauncher {
   readonly #options: ChildLauncherOptions

@@ -20,7 +20,7 @@ export class MessagesFile {
     // Messages that are still in flight when the test ends are not recorded.
     if (this.#isClosed || this.#events++ >= EVENTS_MAX) return
     const timeMs = Math.round((performance.now() - this.#startedMs) * 1_000) / 1_000
-    // A message is written in full when it is sent. Its receipt refers to it by id.
+    // Log a message's content only with its `sent` event. The `received` event has just the message id.
     const reported = event === 'sent' ? { timeMs, event, id, src, dest, body } : { timeMs, event, id }
     this.#stream.write(`${JSON.stringify(reported)}\n`)
   }

@@ -59,8 +59,8 @@ export interface TestCommandOptions {
 const SEED_MAX = 999_999_999
 const NEMESIS_INTERVAL_SECONDS = 10
 /**
- * The default interval between faults is at most the test's duration divided by this number, so that a fault both
- * starts and ends well within the test.
+ * The minimum number of fault intervals in a test, unless the user sets the interval. It ensures that even in a short
+ * test, a fault starts and ends well before the test does.
  */
 const INTERVALS_PER_TEST = 4
 const TIMEOUT_MS_MIN = 1_000

@@ -18,7 +18,7 @@ export function concurrency(text: string): Concurrency {
   return found[2] === 'n' ? (nodes) => count * nodes : () => count
 }
 
-/** Commander parser for `total` or a fraction of all calls. */
+/** Commander parser for the fraction of calls that must succeed: a number from 0 to 1, or `total` for 1. */
 export function availability(text: string): number {
   if (text === 'total') return 1
   const part = Number(text)

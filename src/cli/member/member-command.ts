@@ -29,7 +29,8 @@ interface ForceOptions {
 }
 
 /**
- * Parses a node id that is valid on any cluster. A local cluster has a lower limit, because ids determine its ports.
+ * Parses a node id, from 1 to 65,535. A local cluster allows fewer ids, because it derives each node's ports from its
+ * id.
  */
 const memberNumber = wholeNumber(1, 65_535)
 
@@ -263,8 +264,8 @@ async function replace(
 }
 
 /**
- * Combines the member list with the supervisor's processes, because the node that responds may not know the newest
- * members yet.
+ * Returns the ids of the cluster's members and of the supervisor's node processes. The member list alone is not enough,
+ * because the node that serves it may not know the newest members yet.
  */
 async function knownNodes(
   context: CommandContext,
@@ -280,8 +281,8 @@ async function knownNodes(
 }
 
 /**
- * Whether `node`, which is not a known member, is the id of a removed node. It finds out by requesting a removal,
- * which changes nothing: the request succeeds for a removed node, and is refused for an id that never existed.
+ * Whether `node` is the id of a member that was removed earlier. It must not be a current member, because the check
+ * sends a removal request. That request is a successful no-op for a removed id, and fails for an id that never existed.
  */
 function isUsedUp(context: CommandContext, node: number, options: GlobalOptions): Promise<boolean> {
   return withMembers(context, options, 'member replace', (members) =>

@@ -29,8 +29,8 @@ export async function whileHandingOver(
   remove: () => Promise<Removal>,
 ): Promise<Removal> {
   const sayWaiting = waitingNotice(context, node)
-  // Also retry after a `timeout`, because the deadline can pass before the "still handing over" response arrives. Give
-  // up after two such timeouts in a row.
+  // A plain `timeout` is retried too, because the request may have timed out just before the cluster responded that the
+  // handover is in progress. Give up after two plain timeouts in a row.
   for (let mayTimeOut = true; ; sayWaiting()) {
     try {
       return await remove()

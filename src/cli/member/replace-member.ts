@@ -13,7 +13,7 @@ export interface Replacement {
 export interface ReplacementSteps {
   /** Current and recent members of the cluster. */
   knownNodes(): Promise<readonly number[]>
-  /** Whether an unknown id belonged to a node that was removed. Changes nothing. */
+  /** Whether `node`, which is not a current member, is the id of a removed member. The check has no side effects. */
   isUsedUp(node: number): Promise<boolean>
   add(): Promise<void>
   promote(): Promise<void>

@@ -7,8 +7,7 @@ import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
 import { type KeyspaceStatistics, summarizeSamples } from './render-pacelc.ts'
 
 /**
- * How long to wait after partitioning the network before measuring, so that the results describe a lasting partition
- * that the nodes have detected.
+ * How long to wait between partitioning the network and measuring, so that the nodes have time to detect the partition.
  */
 const NOTICED_MS = 3_000
 

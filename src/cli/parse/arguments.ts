@@ -25,8 +25,8 @@ export function addressList(text: string): string[] {
   const addresses = text.split(',').map((address) => address.trim())
   for (const address of addresses) {
     const port = Number(/^(?:\[[0-9a-fA-F:]+\]|[^:@[\]\s]+):(\d{1,5})$/.exec(address)?.[1])
-    // If the list contains credentials, quote all of it in the error message. A password may contain a comma, and can
-    // be recognized and redacted only in the unsplit text.
+    // If the list contains credentials, show the whole list in the error instead of one address. Splitting at commas
+    // may have cut a password in two, and redaction would not recognize the pieces.
     const shown = text.includes('@') ? text : address
     if (address.includes('://')) {
       throw new InvalidArgumentError(

@@ -60,11 +60,11 @@ function fieldText(record: Readonly<Record<string, unknown>>, json: string, fiel
 
 /** The original text of a numeric field of a JSON object. */
 function numberText(json: string, field: string): string {
-  // Fast path: if the JSON has no escapes and the field's name occurs once, the number follows that occurrence, and the
-  // JSON need not be parsed again.
+  // Fast path: if the JSON has no escapes and contains the field's name only once, take the text that follows the name.
   const [, behind, ...others] = json.split(JSON.stringify(field))
   if (behind !== undefined && others.length === 0 && !json.includes('\\')) return /[^\s:,}]+/.exec(behind)![0]
-  // Record the number's text per containing object, because nested objects may have a field of the same name.
+  // Nested objects may have a field of the same name. Collect the field's source text for each object, and then pick
+  // that of the top-level object.
   const texts = new Map<unknown, string>()
   const record = JSON.parse(json, function (this: unknown, name, value, context?: { source?: string }) {
     if (name === field && context?.source !== undefined) texts.set(this, context.source)

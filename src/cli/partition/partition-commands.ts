@@ -119,8 +119,8 @@ export async function healNetwork(context: CommandContext, cluster: LocalCluster
 }
 
 /**
- * Sends a request to every node. A dead or paused node is reported and skipped, because a network partition takes
- * effect as long as the nodes on either side block the traffic.
+ * Sends a request to every node, and only warns about nodes that are dead or paused. A network partition works without
+ * them, because it is enough that one end of a connection blocks the traffic. Throws if every node fails.
  */
 async function onEveryNode(
   context: CommandContext,

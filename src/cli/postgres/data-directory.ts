@@ -94,7 +94,8 @@ export class DataDirectory {
     if (entries.length === 0) {
       writeFileSync(this.logPath, '', { flag: 'a', mode: 0o600 })
       writeFileSync(join(path, '.gitignore'), '*\n')
-      // Under root, PostgreSQL runs as `nobody`, who must be able to enter this directory whatever the umask is.
+      // If Dure runs as root, PostgreSQL runs as the user `nobody`, which needs access to this directory despite the
+      // umask.
       if (isRoot) chmodSync(path, 0o755)
     } else if (!entries.includes(LOG_FILE) && !entries.includes(PGDATA)) {
       throw new DureError(

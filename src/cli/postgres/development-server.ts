@@ -19,7 +19,7 @@ const SETTINGS = [
   `listen_addresses=${HOST}`,
   // Disable the Unix socket, because its default directory belongs to the system's own PostgreSQL server.
   'unix_socket_directories=',
-  // Each Dure client may open ten connections.
+  // Raise the connection limit, because each Dure client can open up to ten connections.
   'max_connections=300',
   // Two-phase commit across several databases needs prepared transactions.
   'max_prepared_transactions=100',

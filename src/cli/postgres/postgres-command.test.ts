@@ -9,7 +9,8 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { chownToNobody } from '../../runtime/node/programs/as-nobody.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-// Only its owner may enter this directory, like /root.
+// A temporary directory is accessible only to its owner, so the tests also cover data under a private parent like
+// /root.
 const parent = mkdtempSync(join(tmpdir(), 'dure-development-'))
 afterAll(() => rmSync(parent, { recursive: true, force: true }))
 
@@ -61,7 +62,7 @@ describe('a development server', { timeout: 120_000 }, () => {
       code: 3,
       stderr: expect.stringMatching(/another dure postgres is running.*DATABASE_URL=\$\(cat /),
     })
-    // An open connection does not delay the shutdown.
+    // Leave a connection open, to check that it does not delay the shutdown.
     await new pg.Client(url).on('error', () => undefined).connect()
     child.kill('SIGINT')
     expect(await code).toBe(0)

@@ -15,7 +15,7 @@ export interface ListSagasOptions extends GlobalOptions {
   readonly limit: number
 }
 
-/** `dure saga list`: lists the sagas of one name or of all. */
+/** Implements `dure saga list`. It lists the runs of the saga named `only`, or of all sagas if `only` is undefined. */
 export async function listSagas(
   context: CommandContext,
   only: string | undefined,

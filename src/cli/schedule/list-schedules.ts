@@ -81,5 +81,7 @@ export const formatTime = (ms: number): string =>
     ?.replace('T', ' ')
     .replace(/\.\d+Z$/, 'Z') ?? 'never'
 
-/** Formats a time in ISO 8601. Returns null beyond the range of `Date`, which means that no further run is due. */
+/**
+ * Formats a time in ISO 8601. Returns null for a time beyond the range of `Date`, which schedules use to mean "never".
+ */
 const toIso = (ms: number): string | null => (ms > 8.64e15 ? null : new Date(ms).toISOString())

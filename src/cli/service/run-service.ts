@@ -15,7 +15,10 @@ const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** The restart backoff is reset once a program has run for this long. */
 const HEALTHY_MS = 60_000
 const POLL_MS = 1_000
-/** A program that has responded before is restarted after this long without a response. */
+/**
+ * If a program stops responding to health checks, it is restarted after this long. This does not apply before its first
+ * response.
+ */
 const SILENCE_MS = 10_000
 
 export interface RunServiceOptions extends GlobalOptions {

@@ -60,7 +60,8 @@ export async function compareProtocols(
     }
     const { disagreed, unfinished, broken = [] } = played.report()
     const price = played.price()
-    // Three-phase commit is known to disagree under a network partition, so that is not a failure.
+    // Three-phase commit never fails the command, because its nodes are known to decide differently under a network
+    // partition.
     if (name !== 'three-phase' && disagreed.length + unfinished.length + broken.length > 0)
       context.exitCode = exitCodes.no
     if (json) {

@@ -197,7 +197,7 @@ async function known(workload: string): Promise<string> {
   return workloadNamed(workload).name
 }
 
-/** Maps the names of `--nemesis`, which are those of `dure test`, to the simulator's fault kinds. */
+/** Maps each fault name that `--nemesis` accepts (the same names as in `dure test`) to the simulator's fault kinds. */
 const nemesisKinds: Readonly<Record<string, readonly FaultKind[]>> = {
   kill: ['crash', 'wipe'],
   pause: ['pause', 'hang'],
@@ -222,8 +222,8 @@ function nemesisList(text: string): FaultKind[] {
 }
 
 /**
- * Returns the disabled fault kinds: those listed in `--without`, and those missing from `--nemesis` if it is given.
- * Watches and leases are not real faults, so only `--without` can disable them.
+ * Returns the fault kinds to disable: those listed in `--without` and, if `--nemesis` is given, those that it does not
+ * select. `FaultKind` also includes client activity (watches and leases), which `--nemesis` never disables.
  */
 function leftOut({ without = [], nemesis }: SimulateOptions): readonly FaultKind[] {
   if (nemesis === undefined) return without
@@ -243,9 +243,9 @@ function faultList(text: string): FaultKind[] {
 }
 
 /**
- * Returns the rare code paths that the simulation should have reached with this many seeds and default options, but did
- * not. They measure coverage rather than correctness, so they do not affect the exit code. `standing-check.test.ts`
- * fails on them instead.
+ * Returns the rare code paths that no seed reached. The list is empty if the run was too small, or too restricted by
+ * options, to expect full coverage. Missed paths are not correctness failures, so they do not affect the exit code;
+ * `standing-check.test.ts` enforces them.
  */
 function missedPaths(tally: Tally, options: SimulateOptions): readonly string[] {
   const { nodes, seconds, workload } = options

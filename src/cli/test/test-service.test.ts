@@ -18,8 +18,8 @@ beforeAll(() => {
 afterAll(() => rmSync(store, { recursive: true }))
 
 /**
- * An in-memory register. The faulty variant returns a value that was never written, so a single read exposes it
- * however busy the machine is.
+ * Builds a test of an in-memory register. With `isWrong`, every read returns a value that was never written, so the
+ * test detects the bug even if a busy machine completes only one read.
  */
 function register(name: string, isWrong: boolean): ServiceTest {
   let held: number | null = null
@@ -48,7 +48,7 @@ describe('a test of a service', () => {
     expect(run.text).toContain('right on a service of your own, in ')
     for (const file of ['history.jsonl', 'results.json', 'index.html'])
       expect(existsSync(join(run.directory, file)), file).toBe(true)
-    // The results hold only counts. The history has its own file.
+    // `results.json` must hold only counts, because the history is stored in a separate file.
     const results = JSON.parse(readFileSync(join(run.directory, 'results.json'), 'utf8'))
     expect(results).not.toHaveProperty('history')
     expect(results).toMatchObject({ verdict: 'valid', calls: { read: expect.anything() } })

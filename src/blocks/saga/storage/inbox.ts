@@ -12,7 +12,10 @@ export interface Message {
   readonly name: string
   /** The payload. It is a copy, decoded from JSON, so that the sender cannot mutate it. */
   readonly data?: unknown
-  /** The send time, by the sender's clock. A message without one is never too late for a step's deadline. */
+  /**
+   * When the message was sent, by the sender's clock. If absent, the message counts as sent before the deadline of any
+   * step that waits for it.
+   */
   readonly sentAt?: number | undefined
 }
 
@@ -22,7 +25,9 @@ export interface Message {
  */
 export interface Inbox {
   readonly messages: readonly Message[]
-  /** The idempotency keys of the latest messages, including those that were received. */
+  /**
+   * The idempotency keys of the latest messages, for deduplication. A key stays after the saga consumes its message.
+   */
   readonly keys: readonly string[]
   /** The reason, if the saga was cancelled. */
   readonly cancel?: string

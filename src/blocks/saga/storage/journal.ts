@@ -44,9 +44,12 @@ export interface ClaimedSaga {
   readonly claim: Comparison
   /** Returns the operations that end the claim, and free the saga's slot in the `perKey` concurrency limit. */
   readonly leave: () => readonly Operation[]
-  /** Aborts when the claim may have been lost, or with a `closed` error when the worker gives it up. */
+  /**
+   * Aborts when the worker may have lost its claim on the saga. It also aborts, with a `closed` error, when the worker
+   * gives up the claim.
+   */
   readonly signal: AbortSignal
-  /** Reports failures of the store, for all sagas of the worker. */
+  /** The background task through which store errors are reported. All sagas of the worker share it. */
   readonly task: BackgroundTask
 }
 
@@ -58,7 +61,7 @@ export interface ClaimedSaga {
 export class Journal {
   readonly #context: BlockContext
   readonly claimed: ClaimedSaga
-  /** The stored form of `steps`. */
+  /** The encoded value and the version of each step's row, by step name. */
   readonly #rows = new Map<string, JournalRow>()
   readonly steps = new Map<string, StepRecord>()
   /** The input of the saga, as JSON. */
@@ -184,8 +187,9 @@ export class Journal {
   }
 
   /**
-   * Stores a step's record and removes `message` from the inbox atomically. Without `message`, it stores that the wait
-   * has timed out. Returns false, and writes nothing, if the inbox has changed; `this.inbox` is then refreshed.
+   * Records the end of a step that waits for a message, and atomically removes `message` from the inbox. `message` is
+   * undefined if the wait timed out. If the inbox has changed in the store, this method writes nothing, refreshes
+   * `this.inbox` and returns false.
    */
   async take(name: string, record: StepRecord, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)

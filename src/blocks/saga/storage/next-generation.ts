@@ -6,8 +6,8 @@ import type { Journal } from './journal.ts'
 import { type RunRecord, rowKey } from './saga-rows.ts'
 
 /**
- * The maximum number of old steps that the commit of `continueAsNew` deletes itself. It leaves room in that commit for
- * an input and an inbox of the maximum size.
+ * The maximum number of old steps to delete in the commit that restarts a saga (`continueAsNew`). The limit leaves room
+ * in that commit for the largest possible input and inbox.
  */
 const STEPS_PER_COMMIT = 32
 

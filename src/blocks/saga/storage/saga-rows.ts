@@ -43,7 +43,7 @@ export interface RunRecord {
   readonly group?: string | undefined
   /** The tie-breaker between sagas that have the same fairness key and started in the same millisecond. */
   readonly order?: number | undefined
-  /** The steps that the saga waits for until `dueAt`. */
+  /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */
   readonly waitsFor?: readonly string[]
   /** Why the saga is compensated. */
   readonly error?: string
@@ -58,8 +58,8 @@ export interface RunRecord {
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
   /**
-   * Set while replays keep throwing before they reach all recorded steps: the time of the first failure, and the number
-   * of failures.
+   * When replays of the saga began to fail, and how many have failed. A replay fails if the saga function throws before
+   * it has called all recorded steps.
    */
   readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
@@ -100,7 +100,10 @@ export interface StepRecord {
   readonly untilMs?: number
   /** The final outcome. */
   readonly end?: StepEnd
-  /** `asked`: the step has a compensation and may have had an effect. `done`: it was compensated. */
+  /**
+   * The state of the step's compensation. `asked`: the step may have had an effect, so its compensation must run if the
+   * saga rolls back. `done`: the compensation has run.
+   */
   readonly undo?: 'asked' | 'done'
   /** When the compensation began to fail, and how many attempts have failed. */
   readonly undoFailures?: { readonly sinceMs: number; readonly count: number }
@@ -117,15 +120,15 @@ export interface StepRecord {
   /** For a step in a branch of `steps.race`: how late the step began because no worker was running. */
   readonly lagMs?: number | undefined
   /**
-   * For a step in a branch of `steps.race`: the name of the message that it received, and the enclosing branches. If
-   * one of these branches loses, another step can receive the message.
+   * Set if this step received a message inside `steps.race`. Holds the message's name and the race branches that
+   * contain the step. If one of these branches loses its race, the message becomes available to other steps again.
    */
   readonly received?:
     | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
     | undefined
   /**
-   * If this step consumed a message that a losing branch of `steps.race` had received first: the names of the steps
-   * that had received it.
+   * The steps that received this step's message earlier, but gave the message back because their branch of `steps.race`
+   * lost.
    */
   readonly takenFrom?: readonly string[]
   readonly jobs?: JobsRecord
@@ -140,7 +143,10 @@ export interface JobsRecord {
   /** How many of the `count` jobs have been added to the queue so far. */
   readonly added: number
   readonly allSettled: boolean
-  /** Where the outcomes are once all jobs have ended: in the step's result, or still in the rows of the fan-out. */
+  /**
+   * Where the jobs' outcomes are stored once all jobs have ended. `journal`: in the step's result. `rows`: in the
+   * separate rows in which they were collected.
+   */
   readonly outcomes?: 'journal' | 'rows'
 }
 

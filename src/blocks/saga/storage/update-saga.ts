@@ -26,7 +26,9 @@ const ATTEMPTS_MAX = 100
 interface Snapshot {
   readonly run: RunRecord
   readonly inbox: Inbox
-  /** Whether the saga is claimed by a worker, alive or not. If so, only the saga's inbox may be changed. */
+  /**
+   * Whether a worker has claimed the saga, even if that worker has since died. If so, only the inbox may be changed.
+   */
   readonly isClaimed: boolean
 }
 
@@ -65,7 +67,8 @@ async function updateSaga<Value>(
     const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
     const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
     const at = rows.findIndex(({ exists }) => exists)
-    // The saga's queue row is not where its state says, so the saga changed between the two reads. Read again.
+    // The queue row's key is derived from the saga's state. If no such row exists, the saga changed after its state was
+    // read, so start over.
     if (at === -1) continue
     const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
     const inbox = readInbox(saga, id, storedInbox!)
@@ -220,8 +223,8 @@ export async function skipStep(
     if (isUndoing ? record.undo !== 'asked' : record.end !== undefined) return [undefined, false]
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
-    // `untilMs` is set to now because workers of earlier Dure versions ignore the `end` of a sleep, and read only that
-    // field.
+    // Also set `untilMs` to now. Workers of earlier Dure versions ignore `end` on a sleep step, and sleep until
+    // `untilMs`.
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
     const next: StepRecord = isUndoing ? { ...record, undo: 'done' } : { ...record, ...ended }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }

@@ -27,9 +27,10 @@ export class EagerStart {
   }
 
   /**
-   * A promise that resolves when the worker releases the saga, with the encoded result (`end` row) if it has ended.
-   * Undefined once the worker has begun to store the result: from then on another process may cancel the completed
-   * saga, so the caller must read the store.
+   * A promise that resolves when the worker releases the saga. Its value is the encoded result, if the saga has ended.
+   *
+   * Once the worker has begun to store the result, this getter returns undefined and the caller must read the store.
+   * From then on, another process can cancel the completed saga, which would make the in-memory result stale.
    */
   get released(): Promise<Uint8Array | undefined> | undefined {
     return this.#isEnding ? undefined : this.#released.promise

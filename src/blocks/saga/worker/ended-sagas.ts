@@ -93,7 +93,10 @@ export class EndedSagas {
     this.#waiting.abort()
   }
 
-  /** Processes all ended sagas that are due, and returns the time until the next. One that fails does not block the others. */
+  /**
+   * Processes all ended sagas that are due, and returns the milliseconds until the next saga is due. An error in one
+   * saga does not block the others.
+   */
   async #scan(): Promise<number> {
     const { store, runtime } = this.#context
     for await (const row of store.range(partRange(endedQueueOf(this.#saga), 'job'), { pageSize: 100 })) {

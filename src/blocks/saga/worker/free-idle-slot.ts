@@ -6,14 +6,15 @@ import type { Journal } from '../storage/journal.ts'
 /** How long a saga function may wait outside any step before its worker's concurrency slot is given to another saga. */
 const IDLE_MS = 5_000
 /**
- * How long a replay that only registers compensations may wait outside any step before its concurrency slot is freed.
- * It is short because, if the code no longer registers one of the compensations, that replay hangs until its timeout.
+ * The idle time after which a compensating saga loses its concurrency slot. Such a saga is replayed only to register
+ * its compensations. If changed code no longer registers one of them, the replay hangs until it times out, so the slot
+ * is freed early.
  */
 const REPLAY_IDLE_MS = 100
 
 /**
- * Frees the concurrency slot of a function that hangs outside its steps, where no timeout applies, so that it does not
- * block other sagas. Returns a function that stops watching.
+ * Monitors a running saga function, and frees its concurrency slot if it hangs outside a step. No timeout applies
+ * there, so the saga would otherwise block other sagas. Returns a function that stops the monitoring.
  */
 export function freeSlotIfIdle(
   context: BlockContext,

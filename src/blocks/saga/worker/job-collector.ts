@@ -25,8 +25,8 @@ import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
 /**
- * The polling interval while a job has completed but its worker has not stored the result yet. A watch is not enough:
- * no row changes if that worker dies, so its session must be checked.
+ * How often to poll for a job that has completed but whose worker has not stored the result yet. If that worker dies,
+ * no row changes and no watch fires. Only polling the worker's session detects its death.
  */
 const PENDING_POLL_MS = 1_000
 /**
@@ -45,16 +45,20 @@ const hasEnded = ({ failed, count, collectedCount }: FanOutState): boolean =>
   failed !== undefined || collectedCount === count
 
 /**
- * Moves the outcomes of the jobs that `steps.jobs` has added from their queues to the saga's rows, and wakes the saga
- * once that step can end. The worker that ran a job cannot do this, because it completes jobs without reading the
- * store, and may have no permission to access the saga.
+ * Collects the outcomes of jobs that a saga enqueued with `steps.jobs`. It moves each outcome from the job queue to the
+ * saga's rows, and wakes the saga once the step can end.
+ *
+ * The worker that ran a job cannot do this itself: it completes jobs without reading the store, and may have no
+ * permission to access the saga.
  */
 export class JobCollector {
   readonly #context: BlockContext
   readonly #definition: Definition
   readonly #signal: AbortSignal
   readonly #queues = new Set<string>()
-  /** Tokens of the fan-outs whose malformed rows were reported. */
+  /**
+   * The tokens (ids) of the `steps.jobs` calls for which a malformed row has been reported, to avoid repeated reports.
+   */
   readonly #reported = new Set<string>()
 
   constructor(context: BlockContext, definition: Definition, signal: AbortSignal) {
@@ -200,8 +204,8 @@ export class JobCollector {
       ).committed
     )
       return true
-    // The fan-out's state row has changed, usually because the saga has finished the step and deleted it. In that case,
-    // only the outcome row that was kept in the queue remains to be deleted.
+    // The commit conflicted, usually because the saga has finished the `steps.jobs` step and deleted the step's state
+    // row. If that row is gone, just delete the last outcome row (`last`) from the queue.
     return (
       (await readState(store, fanOut)) === undefined && (await store.commit({ operations: last })).committed
     )

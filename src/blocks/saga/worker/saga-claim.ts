@@ -97,9 +97,9 @@ export class SagaClaim implements ClaimedSaga {
   }
 
   /**
-   * Returns the saga to its queue. Its state row is read from the store instead of from memory, because a write of the
-   * journal may be in flight. The row is rewritten unchanged: the new version invalidates the journals that other
-   * workers have cached.
+   * Returns the saga to its queue. The saga's state row is read from the store, because an in-flight journal write
+   * could make the in-memory copy stale. The row is written back unchanged to bump its version, which invalidates the
+   * journals that other workers have cached.
    */
   async #enqueue(): Promise<void> {
     const { store, runtime } = this.#context

@@ -67,7 +67,7 @@ export interface SagaDefinition {
   readonly onTrouble: OnTrouble | undefined
 }
 
-/** Runs each claimed saga until it ends or can only wait, and then releases it. */
+/** Runs each claimed saga until the saga ends or has nothing to do but wait, and then releases the claim. */
 export class SagaRunner {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
@@ -89,7 +89,7 @@ export class SagaRunner {
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(this.#closing.signal)
-    // The watch on the inboxes ends when the store is closed. Then also stop the periodic scan for ended sagas, so that
+    // `#listen` resolves when the store is closed. At that point, stop the periodic scan for ended sagas too, so that
     // its timer does not keep the process alive.
     void this.#listen().then(() => this.#closing.abort())
   }
@@ -155,7 +155,8 @@ export class SagaRunner {
       const watch = this.#context.store.watch(prefixRange(rowKey(this.#definition.name, 'in')), { signal })
       await watch.ready
       task.succeeded()
-      // Messages may have arrived before the watch was ready. Sagas that are claimed later read their inbox anyway.
+      // Make the running sagas reread their inboxes, because messages may have arrived before the watch was ready. A
+      // saga that is claimed later reads its inbox anyway.
       for (const id of new Set([...this.#running.keys(), ...this.#eagerStarts.keys()])) this.#notify(id)
       const read = async (): Promise<void> => {
         for await (const { key } of watch) {
@@ -205,8 +206,8 @@ export class SagaRunner {
         {
           signal,
           onFailure: (error) => {
-            // Keep retrying, because this worker's claim keeps other workers from running the saga. But a worker that
-            // is shutting down must not wait for a permanent error to be fixed.
+            // Give up only if the claim is lost, or if a permanent error would block this worker's shutdown. Otherwise
+            // keep retrying, because no other worker can run the saga while this one holds the claim.
             if (isLost(error) || (this.#isStopped && !isTransient(error))) throw error
             known = undefined
             return this.#writing.failed(error)
@@ -232,7 +233,7 @@ export class SagaRunner {
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
       if (attempt > LOST_CLAIMS_MAX) while (!(await this.#markStuck(journal, reason)));
-      // If the inbox changed before the saga could be released, the function is replayed.
+      // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.
       else while (!(await this.#runOnce(journal)));
     } catch (error) {
       const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
@@ -473,8 +474,8 @@ export class SagaRunner {
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
     const { run, claimed } = journal
     const endedAt = Math.ceil(this.#context.runtime.clock.wallMs())
-    // An ended saga is normally next due when its retention expires. A child saga is due immediately, so that its
-    // parent is notified.
+    // `dueAt` is when `EndedSagas` next processes this saga. A top-level saga is due for removal when its retention
+    // expires. A child saga is due immediately, so that its parent is notified.
     const dueAt = run.parent === undefined ? endedAt + this.#definition.keepMs : endedAt
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)

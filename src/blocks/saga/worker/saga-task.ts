@@ -4,8 +4,8 @@ import { monitorOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 
 /**
- * A background task of a saga's worker. `dure.health()` already lists the worker through its job-claiming loop, so it
- * lists this task only while the task has a permanent error.
+ * A background task of a saga worker. It appears in `dure.health()` only while it has a permanent error, because the
+ * worker already has an entry there for its job-claiming loop.
  */
 export class SagaTask extends BackgroundTask {
   readonly #context: BlockContext

@@ -35,7 +35,7 @@ export class BufferedResponse {
   #hasEnded = false
   #hasTrailers = false
   #isBuffering = true
-  /** Whether a buffered `write` has returned false, so that the writer waits for a `drain` event. */
+  /** Whether a `drain` event must be emitted later, because `write` returned false while the response was buffered. */
   #owesDrain = false
 
   constructor(response: ServerResponse) {
@@ -58,9 +58,9 @@ export class BufferedResponse {
       headersSent: { configurable: true, get: () => this.#head !== undefined },
       writableEnded: { configurable: true, get: () => this.#hasEnded },
     })
-    // If the caller disconnects after the handler has begun to respond, do not store the response, because the handler
-    // may stop early and leave it truncated. After an earlier disconnect the handler can still produce a full response,
-    // which is stored for the retry.
+    // If the client disconnects after the handler has begun to respond, the handler may stop early, so do not store the
+    // possibly truncated response. If the client disconnects before that point, the handler can still produce a full
+    // response, which is stored for the client's retry.
     response.once('close', () => {
       if (this.#head !== undefined) this.#giveUp(unreplayableBecause.interrupted)
     })
@@ -72,8 +72,8 @@ export class BufferedResponse {
   }
 
   /**
-   * Resolves with the handler's complete response, or as soon as it is clear that the response cannot be stored for
-   * replay to a retry.
+   * Resolves with the handler's complete response. If the response turns out not to be storable for replay, resolves
+   * early with the reason.
    */
   get outcome(): Promise<HandlerResponse> {
     return this.#outcome.promise
@@ -210,7 +210,7 @@ function setHead(response: ServerResponse, { status, headers }: Head): void {
   }
 }
 
-/** Sends exactly this response, unless other middleware, such as a timeout, has responded meanwhile. */
+/** Sends `replacement` as the response. Does nothing if other middleware, such as a timeout, has already responded. */
 export function sendResponse(response: ServerResponse, replacement: StoredResponse): void {
   if (response.headersSent) return
   setHead(response, replacement)
@@ -218,8 +218,8 @@ export function sendResponse(response: ServerResponse, replacement: StoredRespon
 }
 
 /**
- * Applies a list of headers as Node.js's `writeHead` does: it replaces earlier headers of the same names, and may
- * repeat a name.
+ * Sets headers from a list, as Node.js's `writeHead` does. The listed headers replace existing headers of the same
+ * names. A name that is listed several times keeps all its values.
  */
 function setList(response: ServerResponse, list: readonly unknown[]): void {
   const flat = (Array.isArray(list[0]) ? list.flat(1) : list) as readonly (string | readonly string[])[]

@@ -121,7 +121,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
       return [response.status, (await response.json()) as { readonly idempotencyKey?: string }] as const
     }
     const [status, first] = await send('Bearer of-alice')
-    // A long key is hashed, so that the handler can pass it to a transaction.
+    // The handler sees a 64-character hash of a long idempotency key, which is short enough to pass to a transaction.
     expect([status, first.idempotencyKey?.length]).toEqual([201, 64])
     expect(await send('Bearer of-alice')).toEqual([201, first])
     expect(await send('Bearer of-bob')).toEqual([422, expect.not.objectContaining({ run: 1 })])

@@ -9,8 +9,8 @@ export interface IncomingBody {
    */
   readonly digest: string | undefined
   /**
-   * The legacy fingerprint, which earlier Dure versions store and compare. It covers the raw body on Hono, and the
-   * parsed body on other frameworks.
+   * The body fingerprint in the legacy format that earlier Dure versions use. It is computed from the raw body on Hono,
+   * and from the parsed body on other frameworks.
    */
   readonly print: string
 }
@@ -36,8 +36,8 @@ export function rawDigest(bytes: Uint8Array, contentType = ''): string {
   if (!/^multipart\//i.test(contentType)) return bytesPrint(bytes)
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const [, quoted, plain] = /;\s*boundary=(?:"([^"]+)"|([^;\s]+))/i.exec(contentType) ?? []
-  // Also read the boundary from the first line of the body. Hono 4 serializes a parsed form again with a new boundary,
-  // which then differs from the one in the `content-type` header.
+  // As a fallback, read the multipart boundary from the first line of the body. Hono 4 re-serializes a parsed form with
+  // a new boundary, so the boundary in the `content-type` header can be wrong.
   const delimiter = /^(--[^\r\n]+?)[ \t]*\r\n/.exec(body.toString('latin1', 0, 128))?.[1]
   const declared = `--${quoted ?? plain}`
   const separator = `\r\n${body.includes(declared) ? declared : (delimiter ?? declared)}`

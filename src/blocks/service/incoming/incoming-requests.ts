@@ -34,7 +34,7 @@ export interface IncomingRequest<Native extends object = object> {
   body(): Promise<IncomingBody | 'too-large'>
 }
 
-/** The members of a request that do not depend on its framework's type. */
+/** The parts of `IncomingRequest` that are available without the body or the framework's own request object. */
 type RequestHead = Pick<IncomingRequest, 'header' | 'method' | 'path'>
 
 /**
@@ -57,9 +57,8 @@ const UNPROCESSED_STATUSES: ReadonlySet<number> = new Set([429, 503])
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 /**
- * The longest idempotency key that is passed to the handler unchanged. A longer one is replaced by its hash, so that
- * the handler can use it as the idempotency key of Dure operations. `ROW_KEY_LENGTH_MAX` is the equivalent limit for
- * row keys.
+ * The longest idempotency key that is passed to the handler unchanged. A longer key is replaced by its hash, so that it
+ * is still short enough for the handler to pass to other Dure operations.
  */
 const HANDLER_KEY_LENGTH_MAX = 128
 const ROW_KEY_LENGTH_MAX = 255
@@ -68,7 +67,8 @@ const NAME_LENGTH_MAX = 64
 /** The adapter through which a web framework runs its downstream handlers. */
 export interface Responder {
   /**
-   * Waits for the status of a response that is not stored. Called only for tracing and to cancel the deadline timer.
+   * Waits for the HTTP status of a response that is sent without being stored. Used only for tracing, and to know when
+   * to cancel the deadline timer.
    */
   status(): number | Promise<number>
   /**
@@ -76,7 +76,9 @@ export interface Responder {
    * be held back instead of sent, so that it can be stored first.
    */
   run(shouldStore: boolean): unknown
-  /** The complete response. Called once, and only if it is to be stored. */
+  /**
+   * Returns the handler's complete response. Called at most once, and only if the response is to be stored for replay.
+   */
   response(): Promise<HandlerResponse>
   /** The response headers that earlier middleware has set. Called before `run`. */
   earlierHeaders(): HeaderList
@@ -85,8 +87,8 @@ export interface Responder {
 /** A response to send instead of running the handler. Its headers include those of earlier middleware. */
 export interface Replacement extends StoredResponse {
   /**
-   * Whether the response was stored by the current version of Dure. If so, on Fastify it already includes the effects
-   * of all `onSend` hooks.
+   * Whether this is a stored response that already includes the effects of all Fastify `onSend` hooks. False for error
+   * responses that Dure generates, and for responses that earlier Dure versions stored.
    */
   readonly isFinal: boolean
 }
@@ -125,8 +127,8 @@ export class IncomingRequests {
         'idempotent-mounted-twice',
         'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
       )
-      // The middleware is mounted twice, and only this second instance has `callerOf`. The first instance stores the
-      // response but cannot tell those callers apart, so mark the response as one that must not be replayed.
+      // If only this second instance of the middleware has `callerOf`, mark the response as not replayable. The first
+      // instance stores the response without that identity, and so could replay it to a different user.
       if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
       await responder.run(false)
       return undefined
@@ -187,9 +189,9 @@ export class IncomingRequests {
   }
 
   /**
-   * Derives the idempotency key that the handler sees in `currentCall()`. It includes the caller and the service name,
-   * if known, because handlers pass it to transactions and other services, where the keys of two callers or services
-   * must not collide.
+   * Derives the idempotency key that the handler sees in `currentCall()`. The caller's identity and the service name,
+   * if known, are hashed into the key. This keeps the keys of different callers or services from colliding when
+   * handlers pass them to transactions and other services.
    */
   #handlerKey({ header }: KeyClaim, key: string): string {
     const ownKey = header.scoped
@@ -297,9 +299,10 @@ export class IncomingRequests {
 }
 
 /**
- * Aborts the signal of a call if its deadline passes before the response is sent. The timer starts only when the
- * handler accesses the signal, which most never do. Call the returned function when the handler has returned, which may
- * be before the response is `sent`.
+ * Aborts `call.signal` if the deadline passes before the response is sent. The timer starts on the first access to the
+ * signal, because most handlers never use it.
+ *
+ * Call the returned function after the handler returns. It cancels the timer once `sent()` settles.
  */
 function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<unknown>): () => void {
   let hasReturned = false

@@ -56,7 +56,7 @@ const handlers: Readonly<Record<string, Handlers>> = {
   },
 }
 
-/** The headers that middleware before `idempotent` sets. The request id differs between attempts. */
+/** The headers set by middleware that runs before `idempotent`. `id` differs between the attempts of a request. */
 const earlier = (id: unknown) => ({
   'access-control-allow-origin': `https://${id}.example`,
   'cache-control': 'no-store',
@@ -235,8 +235,8 @@ describe.each(applications)('%s (%s), compression: %s', (name, framework, compre
     expect([runs, replay.headers.get('idempotency-replayed')]).toEqual([1, 'true'])
   })
 
-  // Cases to skip when compression is on. The huge responses then become small enough to store. And when a stream
-  // fails, @fastify/compress sends an undecodable error response, even without an idempotency key.
+  // Two kinds of response are skipped when compression is on. Huge responses compress enough to be stored after all. A
+  // failing stream makes @fastify/compress send an undecodable error response, with or without an idempotency key.
   const skipped = framework === 'fastify' ? /^huge|^failing-stream/ : /^huge/
   const refused = kinds(unreplayable).filter((kind) => compression === 'none' || !skipped.test(kind))
   test.each(refused)('refuses the retry of a response that it cannot replay: %s', async (kind) => {

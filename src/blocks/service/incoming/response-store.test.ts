@@ -12,7 +12,7 @@ import { currentCall } from '../call-context.ts'
 const { clock, timer } = nodeTime
 const lost = (): DureError => new DureError('timeout', 'no answer', { outcome: 'unknown', retryable: true })
 
-/** A service that responds with these statuses in order. */
+/** Creates a service that responds to successive requests with the given HTTP statuses. */
 function serving(...statuses: readonly number[]) {
   const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const dure = new Dure(store)

@@ -27,9 +27,7 @@ export interface KeyedRequest {
   readonly key: string
   /** A hash of the caller's identity, or '' for an anonymous caller. Only that caller gets the stored response. */
   readonly caller: string
-  /**
-   * Whether the `callerOf` option identified the caller. Such a caller's idempotency keys are separate from others'.
-   */
+  /** Whether the `callerOf` option identified the caller. If so, the idempotency key is scoped to that caller. */
   readonly isScoped: boolean
   /**
    * The caller's identity as it would be without the `callerOf` option: a hash of the `authorization` header, or ''.
@@ -84,7 +82,7 @@ interface ClaimTarget {
   readonly replaced?: RowHeader
 }
 
-/** A commit whose outcome is unknown. */
+/** A claim of an idempotency key that was sent to the store, but may or may not have committed. */
 interface InDoubt {
   readonly session: Session
   readonly key: Uint8Array
@@ -100,7 +98,10 @@ interface RowHeader {
   readonly print: string
   /** The fingerprint of the request's method, path and body. Absent from rows that an earlier Dure version wrote. */
   readonly digest?: string
-  /** Whether `callerOf` identified the caller. Absent if the key was first claimed by an earlier release. */
+  /**
+   * Whether the `callerOf` option identified the caller. Absent if an earlier Dure version first claimed the
+   * idempotency key.
+   */
   readonly scoped?: boolean | undefined
   /** A hash of the caller's identity. Absent from rows that an earlier Dure version wrote. */
   readonly caller?: string
@@ -111,7 +112,10 @@ interface RowHeader {
    * crashed.
    */
   readonly by: string
-  /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
+  /**
+   * A random id of the claim. If the outcome of the claim's commit is unknown, finding this id in the row proves that
+   * it committed.
+   */
   readonly id: string
   readonly status?: number
   /** The headers of the stored response. Absent if the response cannot be replayed. */
@@ -129,9 +133,9 @@ interface RowHeader {
  * the claim. The claim of a crashed process is taken over only with `rerunAfterCrash`, because its handler may have
  * taken effect.
  *
- * The first caller to use a key gets the key's shared row, which is the only row that earlier Dure versions read. Each
- * further caller that `callerOf` identifies gets a per-caller row. A claim is conditional on both rows, so that one
- * caller never holds both.
+ * Several callers, as identified by `callerOf`, may use the same key. The first caller writes the shared row, whose row
+ * key does not include the caller; earlier Dure versions read only that row. Later callers each write a per-caller row.
+ * A claim checks the versions of both rows, so that no caller can claim a key twice.
  */
 export class ResponseStore {
   readonly #context: BlockContext
@@ -154,8 +158,8 @@ export class ResponseStore {
       const isEarlier = request.name !== undefined && (await this.#predatesName(request))
       return await this.#claim(isEarlier ? { ...request, name: undefined } : request, id, inDoubt)
     } catch (error) {
-      // Claiming the idempotency key has failed, so the handler will not run. If a commit of the claim has an unknown
-      // outcome, withdraw it in the background, so that it does not block retries.
+      // The handler will not run, but the claim of the idempotency key may have committed despite the error. Withdraw
+      // such a claim in the background, so that it does not block the client's retries.
       const [commit] = inDoubt
       if (commit !== undefined) void this.#persist(() => this.#withdraw(commit, id))
       throw error
@@ -231,8 +235,8 @@ export class ResponseStore {
       ...fingerprintsOf(request),
       caller: request.caller,
       name: request.name,
-      // When taking over from a crashed process, keep its `scoped` flag. The handler's idempotency key is derived from
-      // this flag, and must be the same in the rerun.
+      // When taking over the claim of a crashed process, keep that claim's `scoped` flag. The flag affects the
+      // idempotency key that the handler sees, and that key must not change when the handler runs again.
       scoped: replaced === undefined ? request.isScoped : replaced.scoped,
       by: text(session.fencingRow.key),
       id,
@@ -265,8 +269,8 @@ export class ResponseStore {
   }
 
   /**
-   * Deletes the claim of an idempotency key. If it had replaced the claim of a crashed process, that one is restored
-   * instead, because the crashed request may have taken effect.
+   * Rolls back the claim of an idempotency key, normally by deleting its row. If the key was taken over from a crashed
+   * process, that process's claim is restored instead, because its request may have taken effect.
    */
   #undo({ key, version, replaced }: KeyClaim): Promise<unknown> {
     const { store } = this.#context
@@ -363,9 +367,11 @@ const isCallerOf = ({ caller, scoped }: RowHeader, request: KeyedRequest): boole
   (caller ?? request.caller) === request.caller && (scoped ?? request.isScoped) === request.isScoped
 
 /**
- * Whether this caller may have written the row before the application set the `callerOf` option. If so, the stored
- * response is not replayed and the handler is not run again. Anonymous rows of the current Dure version never match,
- * because any client could otherwise block the idempotency keys of others.
+ * Whether the row could be from an earlier attempt of this request, made before the application set the `callerOf`
+ * option. If so, the request is refused: the stored response is not replayed, and the handler does not run again.
+ *
+ * Rows that the current Dure version wrote for anonymous callers are excluded. Otherwise an anonymous client could
+ * block other callers' idempotency keys.
  */
 const predatesCallerOf = (header: RowHeader, request: KeyedRequest): boolean =>
   header.caller === request.defaultCaller &&

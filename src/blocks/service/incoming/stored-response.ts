@@ -11,7 +11,7 @@ export interface StoredResponse {
   readonly body: Uint8Array
 }
 
-/** A response of which no exact copy can be stored. Retries of its request get a 409. */
+/** A response that cannot be stored exactly, and so cannot be replayed. Retries of its request get a 409. */
 export interface Unreplayable {
   readonly status: number
   /** Completes the sentence "its response cannot be replayed, because …". */
@@ -67,8 +67,8 @@ export function withoutEarlierHeaders(response: StoredResponse, earlier: HeaderL
 }
 
 /**
- * Rebuilds a full response from a stored one and the headers that earlier middleware has set for this request. Stored
- * cookies are added to those headers; other stored headers replace them.
+ * Merges a stored response with the `earlier` headers, which middleware set for this request before the handler.
+ * Cookies from both are kept. For any other header, the stored value wins.
  */
 export function withEarlierHeaders(response: StoredResponse, earlier: HeaderList): StoredResponse {
   const { status, headers, removed = [], body } = response

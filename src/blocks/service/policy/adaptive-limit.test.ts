@@ -2,12 +2,15 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { AdaptiveLimit } from './adaptive-limit.ts'
 
-/** Simulates a service with a pool of workers (10 ms per call by default), loaded as far as the limit allows. */
+/**
+ * Simulates a service with a worker pool (10 ms per call by default), and a client that keeps as many calls in flight
+ * as the adaptive concurrency limit allows.
+ */
 class Simulated {
   readonly reports: string[] = []
   readonly limit = new AdaptiveLimit({ max: 300, onSlow: (message) => this.reports.push(message) })
   workMs = (): number => 10
-  /** The lowest limit of the last run. */
+  /** The lowest concurrency limit reached during the last simulated run. */
   lowest = 0
   #nowMs = 0
   /** The time at which each worker becomes free. */

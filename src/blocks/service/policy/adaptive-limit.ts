@@ -14,12 +14,15 @@ const WARM_UP_WINDOWS = 4
 /** The dependency counts as overloaded when its latency exceeds the baseline (no-load) latency by this factor. */
 const TOLERANCE = 1.5
 const STANDARD_ERRORS = 2.5
-/** The smoothing factors of the baseline latency: how far one measurement window moves it down, or up. */
+/**
+ * The smoothing factors of the baseline latency's moving average. `FALL_FACTOR` applies when the measured latency is
+ * clearly below the baseline, and `RISE_FACTOR` otherwise.
+ */
 const FALL_FACTOR = 0.2
 const RISE_FACTOR = 0.02
 /**
- * How long latency may stay high at the lowest concurrency limit before it is accepted as the new baseline. By then,
- * the load from this process cannot be the cause.
+ * If latency stays high for this long at the lowest concurrency limit, this process's load cannot be the cause. The
+ * high latency then becomes the new baseline.
  */
 const FLOOR_MS = 30_000
 /** Shorter latencies are rounded up to this value, because their differences are noise. */
@@ -105,7 +108,8 @@ export class AdaptiveLimit {
     const gradient = (TOLERANCE * noise * baselineMs) / averageMs
     if (gradient >= 1) {
       if (inFlight < this.current || this.#limit >= INITIAL_LIMIT) this.#floorSinceMs = undefined
-      // The limit grows only while at least half of it is used, because an unused limit is untested.
+      // Raise the limit only while at least half of it is in use. Low latency under a lighter load does not show that a
+      // higher limit is safe.
       if (inFlight >= this.#limit / 2) this.#set(this.#limit + Math.sqrt(this.#limit))
     } else if (this.current > LIMIT_MIN) {
       this.#set(this.#limit * Math.max(0.5, gradient))
@@ -118,7 +122,10 @@ export class AdaptiveLimit {
     }
   }
 
-  /** The geometric mean latency of this window, and the factor by which sampling noise may have moved it. */
+  /**
+   * Returns the geometric mean latency of the current measurement window, and the mean's margin of error as a
+   * multiplicative factor (`noise`).
+   */
   #windowLatency(): { readonly averageMs: number; readonly noise: number } {
     const count = this.#calls - this.#failures
     const mean = this.#logs / count

@@ -2,7 +2,10 @@
 const WINDOWS = 360
 /** The number of values needed before any anomaly is reported: ten minutes, at one value per 10 seconds. */
 const WINDOWS_MIN = 60
-/** The number of consecutive windows that start or end an anomaly. A single one may be noise. */
+/**
+ * An anomaly starts after this many consecutive abnormal values, and ends after this many normal ones. A single value
+ * may be noise.
+ */
 const CONSECUTIVE_MIN = 3
 const DEVIATIONS = 5
 /** Scales the median absolute deviation to the standard deviation of a normal distribution. */
@@ -17,7 +20,10 @@ export class Baseline {
   readonly #values: number[] = []
   readonly #sorted: number[] = []
   #isReported = false
-  /** The number of consecutive abnormal values while no anomaly is reported, or of normal values while one is. */
+  /**
+   * Counts towards the next state change: consecutive abnormal values before an anomaly, or consecutive normal values
+   * during one.
+   */
   #streak = 0
 
   /** `toleranceOf(baseline)` returns a tolerance: a value within that distance of the baseline is never an anomaly. */

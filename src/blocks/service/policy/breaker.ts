@@ -74,8 +74,8 @@ export class Breaker {
   enter(nowMs: number): number {
     if (this.#state === 'closed') return this.#period
     if (!this.wouldAdmit(nowMs)) return 0
-    // Enter `half-open`, or enter it again if its trial calls are used up. This admits new trials, so that trial calls
-    // that never finish cannot keep the breaker half-open forever.
+    // Start a new round of trial calls. A half-open breaker that has used up its trials also gets a new round, because
+    // trial calls that never finish would otherwise keep it half-open forever.
     if (this.#state === 'open' || this.#trialsStarted >= TRIALS) this.#transitionTo('half-open')
     this.#trialsStarted++
     this.#lastTrialMs = nowMs

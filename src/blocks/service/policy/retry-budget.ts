@@ -20,7 +20,7 @@ export class RetryBudget {
   take(nowMs: number): boolean {
     const earned = ((nowMs - this.#refilledAtMs) / 1_000) * PER_SECOND
     this.#refilledAtMs = nowMs
-    // Tokens that are earned over time accumulate for at most one second.
+    // The time-based refill stops at one second's worth of tokens.
     if (this.#tokens < PER_SECOND) this.#tokens = Math.min(this.#tokens + earned, PER_SECOND)
     if (this.#tokens < 1) return false
     this.#tokens--

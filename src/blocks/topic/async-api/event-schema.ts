@@ -16,8 +16,8 @@ interface Converter {
 }
 
 /**
- * The key of the row that stores a topic's schema. It has the prefix `+published`, which every user who may publish to
- * the topic may write.
+ * The key of the row that stores a topic's schema. It is under the `+published` prefix because the topic's publishers
+ * already have write access there.
  */
 const schemaKey = (topic: string): Uint8Array => utf8(`+published\0${topic}`)
 

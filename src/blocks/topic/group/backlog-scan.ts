@@ -12,8 +12,8 @@ import type { Backlog } from './lane-entry.ts'
 import type { Lane } from './slot.ts'
 
 /**
- * One scan of the log serves all keys whose backlogs (unfinished events that are not in memory) start within this many
- * events of each other.
+ * Events that did not fit in memory are reloaded by scanning the log. Several keys share one scan if their first
+ * missing events are at most this many events apart.
  */
 const NEAR_EVENTS = 10_000
 /**
@@ -25,7 +25,10 @@ const EVENTS_MAX = 50_000
 interface Target {
   readonly lane: Lane
   readonly backlog: Backlog
-  /** How far the group's main reader had read the log when this scan began. Later events are left to that reader. */
+  /**
+   * How far this consumer's `GroupReader` had read the log when the scan began. The scan skips later events, because
+   * that reader will deliver them.
+   */
   readonly seen: LogPosition
 }
 
@@ -33,8 +36,8 @@ interface Target {
  * Rereads part of the log to reload backlogs. A backlog is the unfinished events of one key that did not fit into that
  * key's in-memory queue (lane).
  *
- * Among the lanes that are about to run empty, the scan starts with the one that is furthest behind. That lane thus
- * catches up with the others, and can share later scans with them.
+ * The scan starts at the oldest backlog of any nearly empty lane. This lets the lane that is furthest behind catch up
+ * with the others, so that one later scan can serve them all.
  */
 export class BacklogScan {
   readonly #buffer: EventBuffer
@@ -61,8 +64,8 @@ export class BacklogScan {
   }
 
   /**
-   * Whether this scan is short enough to reload all the events that its keys are missing. The group's main reader
-   * pauses during such a scan; otherwise a busy key would keep gaining new events and never catch up.
+   * Whether this scan is short enough to reload all the missing events of its keys. During such a scan, the consumer
+   * stops reading new events. Otherwise the backlog of a busy key would keep growing and never be cleared.
    */
   get isShort(): boolean {
     return countBetween(this.#from, this.#to) <= NEAR_EVENTS
@@ -74,8 +77,8 @@ export class BacklogScan {
   }
 
   /**
-   * Reads the log, and adds the events of the targeted keys to their in-memory queues. Returns the position up to which
-   * the keys that are still in `#targets` have received all their events.
+   * Reads the log, and adds the events of the keys in `#targets` to their in-memory queues. Returns the log position
+   * that the scan reached.
    */
   async #read(log: EventLog, topic: string, signal: AbortSignal): Promise<LogPosition> {
     let position = this.#from

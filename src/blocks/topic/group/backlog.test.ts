@@ -218,7 +218,7 @@ test('a handler that hangs stops neither the keys of its slot nor the rebalance 
       return { ...member, subscription }
     }
     const first = await run()
-    // The rebalance revokes slots 8 and above from the first member.
+    // Pick a key in slot (virtual partition) 15, because slots 8 and above move to the second member when it joins.
     const hung = upTo(99)
       .map((i) => `hung-${i}`)
       .find((key) => slotOf(key) === 15)!

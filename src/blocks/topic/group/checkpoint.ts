@@ -11,9 +11,9 @@ import {
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 
 /**
- * Records which events of a slot (virtual partition) are done beyond its committed position. That position cannot pass
- * the first unfinished event, so without a checkpoint all later events would be redelivered. Events that are done stay
- * done, so it is safe to ignore a checkpoint, or to use an outdated one.
+ * Records the finished events that lie beyond the committed offset of a slot (virtual partition). The offset cannot
+ * advance past an unfinished event, so without a checkpoint all later events would be redelivered. A missing or
+ * outdated checkpoint is safe: it only causes redeliveries.
  */
 export interface Checkpoint {
   /** Every event of the slot before this position is done, except those of the keys in `behind`. */
@@ -29,8 +29,8 @@ export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean
   isBefore(event, next) && isBefore(event, behind.get(event.key) ?? next)
 
 /**
- * Encodes a checkpoint as JSON. If its unfinished keys exceed the size limit, the newest are left out, and `next` is
- * moved back so that their events do not count as done.
+ * Encodes a checkpoint as JSON. If `behind` (the keys with unfinished events) exceeds the size limit, the keys with the
+ * latest positions are omitted. `next` is then moved back, so that the omitted keys' events do not count as done.
  */
 export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   const oldestFirst = [...checkpoint.behind].sort(([, a], [, b]) => countBetween([], a) - countBetween([], b))

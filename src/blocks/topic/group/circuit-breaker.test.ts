@@ -5,7 +5,7 @@ import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
 const EVENTS = 6
 const ATTEMPTS = 2
-/** Retry delays have jitter, so each outage retries its events in a different order. */
+/** How many outages to simulate. Each one tests a different retry order, because retry delays have jitter. */
 const OUTAGES = 20
 
 test('during an outage the circuit breaker opens and nothing is dead-lettered; then the group recovers', () =>

@@ -72,8 +72,8 @@ export class Delivery<Data> {
   readonly #slot: Slot
   readonly #entry: Entry
   /**
-   * The write that marks the event as done in the store. A replayed dead letter always needs it. Any other event can
-   * also be completed just by committing an offset past it.
+   * The write that marks this event as done in the store. An ordinary event can be completed without this write, by
+   * committing an offset past the event. A replayed dead letter cannot.
    */
   readonly #markDone: Operation
   /**
@@ -86,7 +86,7 @@ export class Delivery<Data> {
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
-  /** The number of the handler's commits that depend on this event's claim, and whose outcome is still unknown. */
+  /** How many commits the handler has started for this event, over all attempts, whose outcome is still unknown. */
   #openCommits = 0
   /** When the retry is due, if the member that handled this event before a rebalance stored that time. */
   #inheritedRetryAtMs: number | undefined
@@ -154,9 +154,9 @@ export class Delivery<Data> {
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
-    // If the handler confirmed the event inside an SQL transaction, Dure does not see whether that committed, so check
-    // the store. If the outcome stayed unknown, the member would have to fence off the whole slot (virtual partition),
-    // which would also fail the next event's commit.
+    // The handler may have confirmed the event in its own SQL transaction, whose outcome Dure does not see, so look for
+    // the confirmation in the store. Leaving the outcome unknown would force this member to fence off all commits in
+    // the slot (virtual partition), including that of the next event.
     if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isMarkedDone())) {
       this.#openCommits = 0
       this.#isConfirmed = true
@@ -191,10 +191,11 @@ export class Delivery<Data> {
   }
 
   /**
-   * Prevents the commits of an attempt that has timed out. `#beforeCommit` already rejects new ones. Those that are in
-   * flight or staged in an SQL transaction can be stopped only by rewriting the slot's owner row, on whose version they
-   * depend. That is a last resort, because the attempts of other events in the slot then cannot commit either, and are
-   * repeated.
+   * Fences off the commits that a timed-out attempt has in flight or staged in an SQL transaction. (`#beforeCommit`
+   * rejects new commits.)
+   *
+   * These commits are conditional on the version of the slot's owner row, so rewriting that row makes them fail. The
+   * rewrite also forces the slot's other running attempts to be repeated, so it is done only if such commits exist.
    */
   async #fence({ owner, openCommits }: Attempt): Promise<void> {
     const slot = this.#slot
@@ -257,8 +258,8 @@ export class Delivery<Data> {
 
   /**
    * Runs before each commit that the handler makes for this event, and throws if the attempt was interrupted or the
-   * event is already done. The store cannot detect the latter itself: once the committed offset has passed the event,
-   * the row that marked it as done is deleted.
+   * event is already done. A commit condition in the store is not enough, because the row that marks an event as done
+   * is deleted once the committed offset passes the event.
    */
   #beforeCommit(attempt: Attempt): () => void {
     const cause = attempt.run.interruption
@@ -311,8 +312,9 @@ export class Delivery<Data> {
       return this.#done(true)
     }
     if (slot.signal.aborted) return undefined
-    // Whether the attempt may have failed because it was fenced off. A commit with an unknown outcome counts too: in an
-    // SQL transaction, a lost claim shows up as an error of the application's own COMMIT, not as `lease-lost`.
+    // Whether the attempt may have failed because it was fenced off. Fencing normally causes a `lease-lost` error. In
+    // an SQL transaction it fails the application's own COMMIT instead, which Dure sees only as a commit with an
+    // unknown outcome (`#openCommits`).
     const mayBeFenced = !isTimedOut && (isLeaseLost || this.#openCommits > 0)
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.

@@ -6,9 +6,9 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { type GroupRows, offsetOfKey } from './group-rows.ts'
 
 /**
- * Tracks the rows that mark single events of one slot (virtual partition) as done. Confirming or dead-lettering an
- * event writes such a row, and it is deleted once the committed offset has passed the event. If one key blocks the
- * offset, there may be millions, so only a few are remembered in memory.
+ * Tracks the done markers of one slot (virtual partition). A done marker is a row that is written when an event is
+ * confirmed or dead-lettered, and deleted once the committed offset passes the event. A stuck key can hold the offset
+ * back until there are millions of markers, so only a limited number are tracked in memory.
  */
 export class DoneRows {
   readonly #listedMax: number

@@ -3,8 +3,8 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 
 /**
- * Before a slot (virtual partition) moves to another member, it pauses new handlers so that the running ones can
- * finish. This is the length of the first such pause.
+ * The length of the first pause when a slot (virtual partition) is drained for handover to another member. During the
+ * pause no new handler starts, so that the running handlers can finish.
  */
 export const DRAIN_MS = 1_000
 
@@ -39,8 +39,9 @@ export class Drain {
   }
 
   /**
-   * Starts draining. Resolves when no handler of the slot is running; from then on, no new one may start. `resumed` is
-   * called whenever a pause ends before that and handlers may start again.
+   * Starts draining the slot (virtual partition), and resolves once none of its handlers is running. After that, no
+   * handler can start. Draining blocks new handlers only for a limited time; `resumed` is called each time that block
+   * expires while handlers are still running.
    */
   request(resumed: () => void): Promise<void> {
     if (this.#request === undefined) {

@@ -40,16 +40,16 @@ export class EventBuffer {
   }
 
   /**
-   * Whether there is room to reload evicted events. They may use 1.5 times the limit that applies to new events;
-   * otherwise new events would take all the memory that becomes free.
+   * Whether there is room to reload evicted events. Reloading can fill the buffer to 1.5 times its normal limit.
+   * Without that headroom, new events would take all freed memory, and evicted events would never be reloaded.
    */
   get canRefill(): boolean {
     return this.#sizeBytes < 1.5 * this.#limits.bufferBytes
   }
 
   /**
-   * The per-key queues that have evicted events and enough room for them. A scan of the log that is needed for another
-   * key refills these too.
+   * The per-key queues that have had events evicted, and now have room to reload some. They do not trigger a scan of
+   * the log, but are refilled when another key triggers one.
    */
   get refillable(): readonly Lane[] {
     const belowBytes = 0.75 * this.#shareBytes
@@ -67,8 +67,8 @@ export class EventBuffer {
   }
 
   /**
-   * Creates queues for the keys that had unfinished events when the slot's checkpoint was written, and marks them so
-   * that those events are read from the log again.
+   * Restores a slot (virtual partition) from its checkpoint. Each key that had unfinished events gets an empty queue,
+   * with the log range from which those events must be reloaded.
    */
   restore(slot: Slot, { behind }: Checkpoint): void {
     for (const [key, position] of behind) {
@@ -102,8 +102,8 @@ export class EventBuffer {
   }
 
   /**
-   * Puts the next evicted event of a key back into its queue. Returns false if the queue or the buffer is full, or if
-   * another eviction has replaced `backlog` since the scan began.
+   * Adds an event that a log scan has reloaded to its key's queue. Returns false if the queue or the buffer is full, or
+   * if `backlog` (the range being scanned) is outdated because of a newer eviction.
    */
   refill(lane: Lane, backlog: Backlog, event: LogEvent): boolean {
     if (lane.backlog !== backlog || !this.canRefill) return false
@@ -117,8 +117,8 @@ export class EventBuffer {
   }
 
   /**
-   * Records that all evicted events of a key before `position` have been reloaded. It does nothing if another eviction
-   * has replaced `backlog` since the scan began.
+   * Records that all of a key's evicted events before `position` have been reloaded. Does nothing if `backlog` (the log
+   * range that was scanned) is outdated because of a newer eviction.
    */
   refilled(lane: Lane, backlog: Backlog, position: LogPosition): void {
     if (lane.backlog !== backlog) return

@@ -49,8 +49,8 @@ test('the group is degraded while its circuit breaker is open', () =>
     const orders = dure.topic('orders')
     const charge = vi.fn<() => void>(throwing(new Error('the bank is closed')))
     await using _member = await orders.subscribe('payment', charge, { attempts: 2 })
-    // Publish one more event after the circuit breaker has opened. Although that event has the fewest attempts, the
-    // breaker must not use it for every probe.
+    // The first 8 events open the circuit breaker, and one more is published afterwards. That last event has had the
+    // fewest attempts, but the breaker must not choose it for every trial call.
     for (const count of [8, 1]) {
       for (let i = 0; i < count; i++) await orders.publish(i)
       await sleep(600_000)

@@ -73,8 +73,9 @@ export class GroupMember<Data> implements Closable {
    */
   readonly #malformed = new Map<number, Timer>()
   /**
-   * For each slot, the row keys of the replayed dead letters that are already queued, so that none is queued twice. A
-   * slot that is lost and reassigned is a new `Slot` object, so its replays are queued again.
+   * The row keys of the replayed dead letters that are already queued, so that none is queued twice. The map is keyed
+   * by `Slot` object: if this member loses and regains a slot (virtual partition), it gets a new object and queues the
+   * replays again.
    */
   readonly #replaying = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()

@@ -91,9 +91,9 @@ export class GroupReader {
   }
 
   /**
-   * Whether to rescan the log now for keys that are running out of buffered events. If other keys still have events
-   * ready, the scan waits for about one attempt per ready key. More keys run low meanwhile, and one scan then serves
-   * them all.
+   * Whether it is time to rescan the log for keys that are running out of buffered events. While other keys have events
+   * ready, the scan is postponed until each of those keys has had about one handler call. More keys run low in that
+   * time, so one scan can serve them all.
    */
   get #isScanDue(): boolean {
     const { buffer, readyKeys } = this.#dependencies
@@ -120,8 +120,8 @@ export class GroupReader {
   }
 
   /**
-   * Makes one bounded read after a failure, to report that the log is readable again. The normal reader cannot show
-   * that, because it yields nothing while the topic is idle.
+   * Checks with one short read whether the log is readable again after a failure, and if so marks `task` as healthy.
+   * The normal streaming read cannot confirm recovery, because it yields nothing while the topic is idle.
    */
   async #probe(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { log } = this.#context

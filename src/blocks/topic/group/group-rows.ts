@@ -30,7 +30,9 @@ export class GroupRows {
     return `group ${this.group} of topic ${this.topic}`
   }
 
-  /** The key of a row that is never written. Deleting it is a harmless way to test for write access to the group. */
+  /**
+   * A key in the group's range that never holds a row. Deleting this key tests for write access without changing data.
+   */
   get accessProbe(): Uint8Array {
     return this.#key('access')
   }

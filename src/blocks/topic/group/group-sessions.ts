@@ -10,13 +10,13 @@ import { SLOTS } from './group-rows.ts'
  */
 const ROWS_PER_MEMBER = SLOTS + 1
 /**
- * How many group members share the client's main session. A session's lease can hold only a limited number of keys, so
- * this is low to leave most of them for the client's locks, elections and services.
+ * How many group members share the client's main session. The number is low because a session's lease holds a limited
+ * number of keys, and the client's locks, elections and services need keys on that lease too.
  */
 const MEMBERS_ON_CLIENT_SESSION = 16
 /**
- * How many group members share one additional session. A fifth of its lease's key limit is reserved for rows of closed
- * members that have not been deleted yet.
+ * How many group members share each extra session that is opened for consumer groups. They use at most 80% of the keys
+ * that its lease can hold. The rest is reserved for the rows that closed members have not deleted yet.
  */
 const MEMBERS_PER_SESSION = Math.floor((0.8 * limits.leaseKeysMax) / ROWS_PER_MEMBER)
 

@@ -25,7 +25,8 @@ test.each([1, 3])('the lag of a group is computed from its rows, with %i partiti
     lagOf(store, log, rows, { start, end }, { ...(eventsMax !== undefined && { eventsMax }) })
   expect(await lag()).toEqual({ events: EVENTS, oldestAtMs: 1_000 })
 
-  // One slot has handled nothing. The others have handled the first half, and some later events.
+  // Store progress in which one slot (virtual partition) is stuck at the start. The other slots have handled the first
+  // half of the log, and some later events.
   const half = end.map((offset) => Math.floor(offset / 2))
   const stuck = slotOf('k3')
   for (let slot = 0; slot < SLOTS; slot++) {

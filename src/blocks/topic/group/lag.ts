@@ -5,14 +5,14 @@ import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
 /**
- * The maximum number of events that are read to compute the lag. Events must be read and checked one by one where the
- * group's slots (virtual partitions) have different offsets.
+ * The maximum number of events to read when computing the lag. Each slot (virtual partition) of a group has its own
+ * offset, so the events between the lowest and the highest offset must be checked one by one.
  */
 const EVENTS_MAX = 10_000
 /**
- * The maximum number of progress rows that are read to compute the lag. A group exceeds it only while a stuck key keeps
- * its offsets from advancing. The unread rows matter little then, because a checkpoint covers all but the most recently
- * finished events.
+ * The maximum number of progress rows (offsets, checkpoints and per-event done markers) to read when computing the lag.
+ * A group has more only while a stuck key holds back its offsets. Skipping the extra markers barely changes the result,
+ * because a checkpoint also records all but the most recently finished events.
  */
 const ROWS_MAX = 10_000
 
@@ -38,7 +38,8 @@ export async function lagOf(
   const { eventsMax = EVENTS_MAX, ...options } = readOptions
   const progress = await StoredProgress.read(store, rows, { ...options, limit: ROWS_MAX })
   const first = later(progress.first, start)
-  // From `last` on, no committed offset or checkpoint applies, so an event is done only if it has its own done marker.
+  // `last` is the furthest position that any committed offset or checkpoint reaches. An event beyond it is done only if
+  // a row marks that single event as done.
   const last = earlier(later(progress.last, start), end)
   const doneAfter = progress.doneRows.filter((row) => !isBefore(row, last) && isBefore(row, end))
   let events = countBetween(last, end) - doneAfter.length
@@ -54,8 +55,8 @@ export async function lagOf(
     }
   }
   if (events > 0 && oldestAtMs === undefined) {
-    // Find the oldest unhandled event. If n events are marked as done, it is among the next n + 1. In a log whose
-    // offsets may have gaps (Kafka), read up to the end instead.
+    // Find the oldest unhandled event. If n events after `last` are done, reading n + 1 events is enough to find it.
+    // Kafka's offsets can have gaps, so there the read is bounded only by the end of the log.
     const to = log.guarantees.atomic ? last.map((offset) => offset + doneAfter.length + 1) : end
     for await (const found of log.read(rows.topic, { from: last, to })) {
       oldestAtMs = found.find((event) => !progress.isDone(event))?.timeMs

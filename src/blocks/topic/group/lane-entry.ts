@@ -7,8 +7,8 @@ export interface Entry {
   event: LogEvent
   isUnloaded?: boolean
   /**
-   * The log position from which this event would be read again. Earlier events of its key are done, or precede it in
-   * the key's queue.
+   * The log position from which to reread this event if it is evicted from memory. All earlier events with the same key
+   * are either done or ahead of it in the queue.
    */
   readonly from: LogPosition
   /**

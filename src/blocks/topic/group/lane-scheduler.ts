@@ -37,8 +37,8 @@ export class LaneScheduler {
   readonly #backingOff = new Map<Lane, Timer>()
   readonly #heldBack = new Set<Lane>()
   /**
-   * The per-key queues that may not run now: their slot (virtual partition) is paused for a rebalance, or a handler for
-   * the key is still running from before this member lost and regained the slot.
+   * The per-key queues that are blocked, for one of two reasons. Either the key's slot (virtual partition) is paused
+   * for a rebalance, or this member lost and regained the slot and its old handler for the key is still running.
    */
   #suspended: Lane[] = []
   readonly #runningKeys = new Set<string>()

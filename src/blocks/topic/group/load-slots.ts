@@ -13,8 +13,8 @@ import { type GroupRows, partsOf } from './group-rows.ts'
 import type { SlotStart } from './slot.ts'
 
 /**
- * The stored state from which a member starts a slot (virtual partition), or the error if its committed offsets are
- * malformed. The slot cannot start then: guessing the offsets would skip events, or repeat confirmed ones.
+ * The stored progress of a slot (virtual partition), or the error if its committed offsets are malformed. A slot with
+ * malformed offsets is not consumed, because guessing them could skip events or repeat confirmed ones.
  */
 export type LoadedSlot = SlotStart | { readonly malformed: unknown }
 
@@ -66,7 +66,7 @@ export async function loadSlots(
     } catch (malformed) {
       return { malformed }
     }
-    // Treat a malformed checkpoint as an empty one, so that the row is replaced or deleted.
+    // Treat a malformed checkpoint as empty rather than absent, so that a later commit replaces or deletes its row.
     const empty = checkpoints.has(slot) ? { next: [], behind: new Map() } : undefined
     return {
       position,

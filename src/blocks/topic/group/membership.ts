@@ -52,8 +52,8 @@ export interface OwnedSlot {
   readonly renewal: Operation
   readonly lease: Lease
   /**
-   * Reports that another member owns the slot, or may own it. The slot is released, and acquired again if it is still
-   * assigned to this member.
+   * Call this when another member may have taken over the slot. This member then releases the slot, and acquires it
+   * again if the group's assignment still gives it to this member.
    */
   readonly lost: () => void
 }
@@ -111,8 +111,8 @@ export class Membership {
   /** Abort this controller to start the next membership poll early. */
   #waking = new AbortController()
   /**
-   * The latest session in which this member tried to join the group or acquire slots, and the commit's outcome was
-   * unknown. The session is fenced off when this member leaves, so that the commit cannot apply afterwards.
+   * The latest session that has a commit with an unknown outcome, from joining the group or acquiring slots. When this
+   * member leaves, it fences off that session, so that the commit cannot apply afterwards.
    */
   #sessionInDoubt: Session | undefined
 
@@ -137,8 +137,8 @@ export class Membership {
     this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
-      // Loop here, because `loop` would report success each time this callback returned. Only a poll that finds nothing
-      // left to change counts as a success, and `#pollAndWait` reports that itself.
+      // Do not return after each poll, because `loop` would record that as a success in the member's health.
+      // `#pollAndWait` records success itself, and only when a poll finds nothing left to change.
       while (!signal.aborted) await this.#pollAndWait()
     })
   }
@@ -201,8 +201,8 @@ export class Membership {
       waitMs,
       dueInMs: Number.POSITIVE_INFINITY,
       signal: waking.signal,
-      // If the next poll is far away, also wake when the lease ends. A member that owns no slots has no other way to
-      // notice that, or an outage of the store.
+      // With a long polling interval, also wake when this member's lease is lost, as happens in a store outage. A
+      // member that owns no slots makes no other requests, so it would not notice until its next poll.
       leaseSignal: spreadMs > POLL_MS ? polled.lease.signal : undefined,
     })
   }
@@ -255,9 +255,9 @@ export class Membership {
       comparisons: [fencingRow],
       operations: [{ kind: 'put', key, value, lease }],
     })
-    // The join failed because the session's fencing row has changed. `recoverFromMismatch` rewrites that row only if
-    // its version is unexpected. Rewriting it every time would fail the joins of other members that share the session,
-    // and they would do the same in turn.
+    // A failed join means that the session's fencing row, which the commit depends on, has changed. Do not simply
+    // rewrite that row: members that share the session would keep failing each other's joins. `recoverFromMismatch`
+    // rewrites it only if the session does not already know the version that was found.
     if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
   }
 

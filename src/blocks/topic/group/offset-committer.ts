@@ -14,8 +14,8 @@ import type { GroupRows } from './group-rows.ts'
 import type { Slot } from './slot.ts'
 
 /**
- * The interval of periodic commits. They store checkpoints, and the offsets of slots (virtual partitions) that advanced
- * only by skipping other slots' events.
+ * The interval between periodic offset commits. These store the progress that triggers no immediate commit:
+ * checkpoints, and offsets that advanced only past the events of other slots (virtual partitions).
  */
 const COMMIT_INTERVAL_MS = 1_000
 /** The number of finished events in one slot after which its checkpoint is written without waiting for the interval. */
@@ -84,8 +84,8 @@ export class OffsetCommitter {
   }
 
   /**
-   * Commits the current progress. After a permanent error it resolves without a commit, and the next owner redelivers
-   * some events.
+   * Commits the current offsets. After a permanent error it resolves without committing, so the member that takes over
+   * will handle some events again.
    */
   flush(): Promise<void> {
     return new Promise((resolve) => {
@@ -168,9 +168,9 @@ export class OffsetCommitter {
           value: encodeCheckpoint(checkpoint),
         })
       else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
-      // Rewrite the slot's owner row to fence off `tx.confirm` commits whose outcome is unknown. They could otherwise
-      // apply after the offset has passed their event, when the marker that rejects a second confirmation has been
-      // deleted.
+      // Before the offset passes an event whose `tx.confirm` has an unknown outcome, fence off that commit by rewriting
+      // the slot's owner row. Passing the event deletes its done marker, so nothing else would stop the delayed commit
+      // from confirming the event a second time.
       const renews = slot.isRenewalDue || slot.hasInDoubtBefore(done)
       if (renews) operations.push(slot.owned.renewal)
       return renews
@@ -209,8 +209,8 @@ export class OffsetCommitter {
   }
 
   /**
-   * Deletes the per-event done markers that the committed offsets have passed, and that were too many to remember in
-   * memory.
+   * Deletes obsolete done markers (rows that mark one event as done) below the committed offsets. This sweep scans the
+   * store for the markers that are not tracked in memory; offset commits delete the others.
    */
   async #sweep(): Promise<void> {
     this.#isSweeping = true

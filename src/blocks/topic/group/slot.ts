@@ -37,7 +37,7 @@ export class Slot {
   readonly doneRows: DoneRows
   readonly drain: Drain
   /**
-   * The queues of unfinished events, by event key. Every event before `next` is either done or belongs to one of them.
+   * The queues of unfinished events, by event key. Every event that has been read is either done or belongs to a queue.
    */
   readonly lanes = new Map<string, Lane>()
   readonly #losing = new AbortController()
@@ -101,8 +101,8 @@ export class Slot {
     for (const { position } of this.lanes.values()) {
       if (position === undefined || isAtLeast(position, done)) continue
       done = earlier(done, position)
-      // The result can never be earlier than the committed position, so stop on reaching it. That tends to happen
-      // early, because the keys that are furthest behind usually come first in the map.
+      // Stop searching once `done` is down to the committed position, which is its lower bound. This usually happens
+      // early, because the keys that are furthest behind tend to come first in the map.
       if (isAtLeast(this.stored, done)) break
     }
     return done
@@ -124,8 +124,8 @@ export class Slot {
    * Returns the name of the queue (lane) for a new event, which is normally the event's key. Each keyless event gets
    * its own queue, so that keyless events run concurrently.
    *
-   * The exception is while a queue for the empty key exists: keyless events then join that queue. Otherwise they could
-   * be queued twice, because that queue also picks up keyless events when it reloads evicted events from the log.
+   * If a queue for the empty key `''` exists, keyless events join that queue instead. It picks up keyless events
+   * whenever it reloads events from the log, so separate queues could deliver them twice.
    */
   laneKeyOf(event: LogEvent): string {
     return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : event.key
@@ -190,8 +190,8 @@ export class Lane {
   /** The total size of the entries. */
   sizeBytes = 0
   /**
-   * Set from the first failure of the queue's first event until that event is done. `keptBytes` is the size of the
-   * payload that stays in memory for the retry.
+   * Set while the event at the head of the queue is being retried. `keptBytes` is how much of its payload stays in
+   * memory between attempts.
    */
   retry: { readonly keptBytes: number } | undefined
 
@@ -200,7 +200,10 @@ export class Lane {
     this.key = key
   }
 
-  /** The position before which all events of the key are done; undefined if it has only replayed events. */
+  /**
+   * The log position before which all events of this key are done. Undefined if the queue holds only replayed dead
+   * letters.
+   */
   get position(): LogPosition | undefined {
     for (const { from, replay } of this.entries) if (replay === undefined) return from
     return this.backlog?.from

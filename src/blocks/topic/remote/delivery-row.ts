@@ -17,8 +17,8 @@ export interface OpenDelivery {
   readonly state: 'open'
   readonly leaseMs: number
   /**
-   * Set while the event is being forwarded to a long poll that waits on another server. That server clears it with a
-   * heartbeat.
+   * Set while the event is being forwarded to a consumer whose long poll is connected to another server. That server
+   * accepts the event by sending a heartbeat, which clears this flag.
    */
   readonly isForwarded?: true | undefined
   /**
@@ -26,7 +26,7 @@ export interface OpenDelivery {
    * member owns the event's slot (virtual partition).
    */
   readonly claim: readonly (readonly [string, Version])[]
-  /** The operations that confirm the event, as keys and values. Null deletes the key. */
+  /** The writes that mark the event as done when it is acked, as key-value pairs. A null value deletes the key. */
   readonly confirmation: readonly (readonly [string, string | null])[]
 }
 

@@ -10,13 +10,13 @@ import { type GroupRows, partsOf } from '../group/group-rows.ts'
 import { decodeDelivery } from './delivery-row.ts'
 
 /**
- * How long the server of a long poll has to accept events that another server has forwarded to it. It is both the
- * initial lease of those deliveries and the TTL of the row that carries them.
+ * When one server forwards events to a long poll on another server, the receiving server has this long to accept them.
+ * The value is both the initial lease of those deliveries and the TTL of the row that carries the events.
  */
 export const FORWARD_LEASE_MS = 5_000
 /**
- * The name prefix of the rows for forwarded polls. They are stored among the delivery rows, so that they are deleted
- * with the group. No delivery's name (receipt) starts with this character.
+ * The name prefix of the rows that represent forwarded long polls. These rows share a key range with the group's
+ * delivery rows, so that deleting the group deletes both. Delivery row names never start with `+`.
  */
 const PREFIX = '+'
 
@@ -26,7 +26,10 @@ export interface ReceivedEvent {
   readonly receipt: string
 }
 
-/** The stored value of a poll row: first the request, and then the response of another member. */
+/**
+ * The value of a long poll's row. It starts as a request (`limit`), which another server overwrites with its response
+ * (`events`).
+ */
 type PollRecord = { readonly limit: number } | { readonly events: readonly ReceivedEvent[] }
 
 /** A consumer's long poll that waits for events on another server. */
@@ -114,7 +117,10 @@ export class ForwardedPolls {
     }
   }
 
-  /** Deletes the row of a poll, and returns the events that another member has put into it. */
+  /**
+   * Ends a long poll that was published to other servers. Returns the events if one of them has responded; otherwise
+   * deletes the poll's row.
+   */
   async withdraw(poll: OwnPoll): Promise<readonly ReceivedEvent[]> {
     const { store } = this.#context
     const key = this.#rows.delivery(poll.name)

@@ -12,14 +12,15 @@ import {
 } from './delivery-row.ts'
 
 /**
- * How often the delivery rows are read again. The watch alone can miss an expiry: a row may expire before the watch has
- * begun and before the commit that wrote it has returned.
+ * How often the delivery rows are rescanned to detect expired deliveries. The watch alone is not enough: it misses a
+ * row that expires before the watch starts, while the commit that wrote the row is still in flight.
  */
 const RESCAN_MS = 5_000
 
 /**
- * How a delivery to a remote consumer ended: acked, failed, `unaccepted` if it expired while it was being forwarded to
- * another server, or undefined if its row is gone otherwise.
+ * How a delivery to a remote consumer ended. Normally the consumer acks or fails it. `unaccepted` means that it was
+ * forwarded to another server, which did not accept it in time. Undefined means that its row disappeared for another
+ * reason, such as an expired lease.
  */
 export type DeliveryOutcome =
   | Exclude<DeliveryRecord, OpenDelivery>
@@ -96,8 +97,8 @@ export class OpenDeliveries {
       result = await this.#context.store.commit({ comparisons, operations }, { timeoutMs })
     } catch (error) {
       if (response !== undefined) {
-        // The commit may have applied, so the events may reach the other server's poll. Keep tracking the deliveries;
-        // the periodic reread ends them if their rows do not exist.
+        // The commit may have applied despite the error, in which case the other server's long poll receives the
+        // events. So keep tracking the deliveries. If their rows were never written, the periodic rescan ends them.
         void this.#fence(response.row, tracked, error)
         return { receipts }
       }

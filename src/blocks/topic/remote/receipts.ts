@@ -77,8 +77,9 @@ export class Receipts {
       )
       if (result.committed) return
       if (result.found[0] !== version) continue
-      // The delivery has been fenced off, but the member that made it may still be responsible for the event. Delete
-      // the delivery's row, so that the member redelivers the event at once instead of waiting for it to expire.
+      // The delivery's claim on the event is no longer valid, so it can never be acked. The member that delivered the
+      // event may still be waiting for an outcome. Delete the delivery's row, so that the member redelivers now instead
+      // of when the row expires.
       await this.#store.commit({ comparisons: [row], operations: [{ kind: 'delete', key }] }, options)
       throw this.#lost(receipt, 'the server that delivered it has stopped, or has lost the key of the event')
     }

@@ -22,7 +22,7 @@ export class RemoteConsumers {
     this.#context = context
   }
 
-  /** A long poll. Polls for the same group with the same retry options share one member. */
+  /** Serves a long poll for events. Polls with the same consumer group and retry options share one group member. */
   async receive(
     topic: string,
     group: string,

@@ -63,8 +63,8 @@ export interface Poll extends CallOptions {
 }
 
 /**
- * An event that is available to remote consumers. The member's handler for it stays pending, first until a poll takes
- * the event, and then until the delivery has an outcome.
+ * An event that is offered to remote consumers. The local handler call for the event stays pending until a long poll
+ * has taken the event and the delivery has been acked, has failed or has expired.
  */
 interface Offer {
   readonly event: Event<unknown>
@@ -107,8 +107,8 @@ const receivedOf = ({ event }: Offer, receipt: string): ReceivedEvent => {
 }
 
 /**
- * An ordinary member of a consumer group whose handler passes each event to a long poll. It leaves the group when no
- * poll has come for `LINGER_MS` and none of its deliveries is open.
+ * A consumer group member that acts for remote consumers: its handler passes each event to a long poll. It leaves the
+ * group once no poll has arrived for `LINGER_MS` and no delivered event awaits an ack.
  */
 export class RemoteMember {
   readonly #context: TopicContext
@@ -150,7 +150,8 @@ export class RemoteMember {
     this.#deliveries = new OpenDeliveries(context, rows)
     this.#forwarded = new ForwardedPolls(context, rows, () => void this.#respondToOthers())
     this.#receipts = new Receipts(context.store, rows)
-    // `dure.close` also closes the subscription, which interrupts the open deliveries after its timeout.
+    // `release` has nothing to do: `dure.close` also closes the subscription, and that interrupts the unacked
+    // deliveries once the close timeout has passed.
     this.#closable = closable(context, rows.where, { stop: () => this.#leave(), release: () => {} })
     this.#subscription
       .then(({ ended }) => {
@@ -311,8 +312,8 @@ export class RemoteMember {
       for (const offer of offers) this.#offer(offer)
       throw error
     })
-    // Forget the other server's poll, because it has been answered or has ended. The exception is a commit that failed
-    // because this member no longer owns one of the events: that poll may still be waiting.
+    // The other server's long poll has now been answered, or had already ended, so stop tracking it. Keep it only if
+    // the commit failed because this member no longer owns one of the events; the poll may then still be waiting.
     if (foreign !== undefined && !('isStale' in opened && opened.isStale.includes(true)))
       this.#forwarded.forget(foreign)
     if ('isStale' in opened) {
@@ -377,8 +378,8 @@ export class RemoteMember {
 
   async #handle(event: Event<unknown>): Promise<void> {
     const confirmation = confirmationOf(event, this.#context.store)
-    // Register the delivery as a `tx.confirm` that is in flight, because another process may commit the consumer's ack
-    // at any time.
+    // From now on, another process may commit the consumer's ack at any time. So record an in-flight confirmation of
+    // the event, as `tx.confirm` does before it commits.
     const settled = confirmation.beforeCommit?.()
     const { promise, resolve } = withResolvers<DeliveryOutcome>()
     const offer: Offer = {
@@ -393,14 +394,14 @@ export class RemoteMember {
     }
     this.#offer(offer)
     const outcome = await unlessAborted(promise, event.signal).finally(() => offer.end(undefined))
-    // The delivery has ended, so it is no longer in flight: an ack is conditional on the delivery's row, and cannot
-    // commit any more.
+    // No ack can commit any more, because an ack requires the delivery's row to be open. So stop counting the event's
+    // confirmation as in flight.
     settled?.()
     if (outcome?.state === 'acked') return confirmation.confirmed()
     if (outcome?.state === 'unaccepted') throw UNACCEPTED
     if (outcome !== undefined) throw new RemoteError(outcome.failure)
-    // The error code `lease-lost` makes the group check whether the event is marked as done. That covers an ack that
-    // committed, but whose delivery row has since expired.
+    // The delivery's row is gone. Either the consumer never responded, or it acked and the row has since expired.
+    // Throwing `lease-lost` makes the group check whether the event is done before it retries.
     throw new DureError('lease-lost', 'the remote consumer sent no ack, fail or heartbeat within its lease')
   }
 
@@ -408,8 +409,8 @@ export class RemoteMember {
     if (this.#stopped !== undefined) return
     this.#linger = this.#context.runtime.timer(LINGER_MS, () => {
       if (this.#deliveries.size === 0) return this.#stop()
-      // Withdraw the events that still wait for a poll. Each counts as a running handler, which would keep a rebalance
-      // from moving its slot (virtual partition) to another member.
+      // No long poll has arrived recently, so withdraw the events that are waiting for one. Each counts as a running
+      // handler, and would keep a rebalance from moving its slot (virtual partition) to another member.
       this.#withdrawOffers()
       this.#startLinger()
     })
@@ -438,8 +439,8 @@ export class RemoteMember {
     try {
       // If subscribing failed, the polls have already received that error, so it is ignored here.
       const subscription = await this.#subscription.catch(() => undefined)
-      // Start closing the subscription before withdrawing the events that wait for a poll. Otherwise they would be
-      // retried, and wait again.
+      // Start closing the subscription before withdrawing the events that wait for a long poll. An open subscription
+      // would retry the withdrawn events, and they would start waiting again.
       const closed = subscription?.close()
       this.#withdrawOffers()
       await closed

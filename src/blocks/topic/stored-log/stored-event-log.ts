@@ -98,8 +98,8 @@ export class StoredEventLog implements EventLog {
   }
 
   /**
-   * Appends, in one commit, the events whose idempotency key is unused or undefined. The result has the position of each
-   * event, or undefined for a duplicate, whose original position `appendOnce` returns.
+   * Appends a batch of events in one commit, skipping those whose idempotency key was already used. Returns each
+   * event's position, or undefined for a skipped event. Use `appendOnce` to get the position of a duplicate's original.
    */
   async appendUnlessDuplicate(
     topic: string,
@@ -118,9 +118,9 @@ export class StoredEventLog implements EventLog {
       const events = fresh.map(({ event }) => event)
       const result = await this.#store.commit({
         comparisons: markers.map(({ key }) => ({ key, version: absent })),
-        // The append must come after the idempotency markers, so that a node does not mistake this commit for an
-        // `appendOnce`, which has the append first. If a user who cannot read the topic sends a duplicate `appendOnce`,
-        // the node reports success without appending. Here that would lose the batch's other events.
+        // Keep the append last. Cluster nodes recognize an `appendOnce` commit by its leading append. If such a commit
+        // is a duplicate and its user cannot read the topic, they report success without appending. Treating this batch
+        // that way would lose its other events.
         operations: [...markers, this.operation(topic, events)],
       })
       if (result.committed) {
@@ -149,8 +149,8 @@ export class StoredEventLog implements EventLog {
     options?: CallOptions,
   ): Promise<EventPlace> {
     const marker = await this.#store.get(markerKey, options)
-    // The idempotency key's marker row holds the id of the event. If it has just expired, the id is unknown, and the
-    // last event of the same commit is used as the closest known position.
+    // The idempotency key's marker row holds the id of the original event. If the row has just expired, approximate the
+    // position by that of the last event in the original commit.
     const id = marker.exists && marker.version === commit ? text(marker.value) : undefined
     const newestFirst = { ...options, reverse: true }
     for await (const { key, value, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
@@ -238,8 +238,8 @@ export class StoredEventLog implements EventLog {
   }
 
   /**
-   * Deletes all events that exist at the call. A sequence cannot be reset, so an empty batch replaces the last row and
-   * keeps recording the end offset.
+   * Deletes all current events of a topic. Offsets cannot be reset, so the last row is emptied instead of deleted: its
+   * key records the log's end offset.
    */
   async clear(topic: string, options?: CallOptions): Promise<void> {
     const { start, end } = await this.extent(topic, options)

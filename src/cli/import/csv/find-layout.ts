@@ -26,10 +26,11 @@ const SEPARATORS = [',', ';', '\t', '|']
 const ROWS_MAX = 1_000
 
 /**
- * Finds the separator and the header in the beginning of a table. The header is the first row that contains every field
- * of the key, and the separator is the one that yields such a row, so neither is guessed from statistics.
+ * Detects the cell separator and the header row from the first bytes of a CSV or TSV file. The header is the first row
+ * that contains all the column names used in `--key`. The separator is whichever one produces such a row; no
+ * statistical guessing is involved.
  *
- * Returns undefined if the table has no rows. Errors: `invalid` if there is no header, or several are possible.
+ * Returns undefined if the file has no rows. Throws `invalid` if no row, or more than one, could be the header.
  */
 export async function findLayout(beginning: Uint8Array, source: TableSource): Promise<Layout | undefined> {
   const { name, columns, headerLine, literalQuotes } = source
@@ -145,8 +146,8 @@ const unquoted = (cell: string): string => cell.replace(/^ +"(.*)"$/, '$1')
 const width = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
 
 /**
- * Chooses the column to suggest for `--key`: the key column written by `dure export` (`key`, with leading underscores
- * if a field has that name), else a column named `id`, else the first column.
+ * Chooses the column to suggest for `--key`. It prefers the key column that `dure export` writes (`key`, `_key` and so
+ * on), then a column named `id`, and then the first column.
  */
 function likelyKey(header: readonly string[]): string {
   const names = header.map((cell) => columnName(unquoted(cell))).filter((name) => name !== '')

@@ -10,8 +10,8 @@ interface Column {
   readonly name: string
   readonly type: CellType
   /**
-   * Whether the column's header cell is empty. That is often caused by a trailing separator on each line, so the
-   * column's empty cells are left out of the records.
+   * Whether the column has an empty header cell. Empty cells of such a column are not imported, because the column is
+   * usually an artifact of a trailing separator on each line.
    */
   readonly isUnnamed: boolean
   /** The names by which the `--key` template refers to this column, in the template's spelling. */
