@@ -1,6 +1,7 @@
 /**
- * `dure/testing`: unit tests of your application in virtual time and under crashes, real or simulated clusters with fault injection for your tests, and a harness that runs a workload and faults against your
- * own service and checks the result.
+ * `dure/testing`: tools for testing your application. Unit tests can run in virtual time and with injected crashes.
+ * Integration tests can use real or simulated clusters with fault injection. A harness runs a workload and faults
+ * against your own service, and checks the result.
  *
  * ```ts
  * import { crashTest, testCluster, testDure, testService } from 'dure/testing'

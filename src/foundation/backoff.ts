@@ -9,7 +9,7 @@ export interface Backoff {
 
 /** A backoff with random delays, so that callers that failed together do not retry together. */
 export interface JitteredBackoff extends Omit<Backoff, 'jitter'> {
-  /** `equal`: between half the nominal delay and all of it. `full`: between zero and all of it. */
+  /** How the delay is randomized: `equal` picks 50% to 100% of the exponential delay, and `full` picks 0% to 100%. */
   readonly jitter: 'equal' | 'full'
 }
 
@@ -20,8 +20,8 @@ export interface JitteredBackoff extends Omit<Backoff, 'jitter'> {
 const EXPONENT_MAX = 64
 
 /**
- * The delay before a retry. `retry` counts from 0, for which the nominal delay is `firstMs`. `draw` is a random number in [0, 1); the
- * caller draws it, so that a simulation controls it.
+ * Returns the delay before a retry. `retry` is 0 for the first retry, whose delay before jitter is `firstMs`. `draw` is
+ * a random number in [0, 1), supplied by the caller so that simulations stay deterministic.
  */
 export function backoffMs(backoff: Backoff, retry: number): number
 export function backoffMs(backoff: JitteredBackoff, retry: number, draw: number): number

@@ -52,7 +52,10 @@ export function smallCopy(bytes: Uint8Array, from: number, length: number): Uint
   return copy
 }
 
-/** The bytes from `from` on, for reading: a view or a copy, whichever is cheaper. */
+/**
+ * Returns the bytes starting at offset `from`. Do not modify the result: it is either a view or a copy, whichever is
+ * cheaper.
+ */
 export const bytesFrom = (bytes: Uint8Array, from: number): Uint8Array =>
   bytes.length > IN_HEAP_BYTES_MAX
     ? bytes.subarray(from)

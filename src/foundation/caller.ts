@@ -12,8 +12,8 @@ export interface Caller {
 /** A caller whose request one node has authorized and forwards to another. */
 export interface ForwardedCaller extends Caller {
   /**
-   * The forwarding node's applied log index when it authorized the request. A node that has applied more of the log
-   * checks the caller again, because the user may have changed since.
+   * The forwarding node's applied log index when it authorized the request. If the receiving node is further along in
+   * the log, it checks the caller again, because the user's account may have changed in between.
    */
   readonly admittedAt: number
 }

@@ -3,9 +3,9 @@ import { DureError } from './errors.ts'
 import { similarName } from './similar-name.ts'
 
 /**
- * The allowed properties of an object passed by a caller, and how each treats `undefined`. `true` means that
- * `undefined` is equivalent to omitting the property. A string means that `undefined` is rejected, because omitting the
- * property would change the behaviour; the string is the advice in the error message.
+ * Lists the allowed properties of an options object. Map a property to `true` if an explicit `undefined` may be treated
+ * as omitted. If that would hide a caller's mistake, map it to a string instead: `undefined` is then rejected, with
+ * that string as the advice in the error message.
  */
 export type Names<Given> = { readonly [Name in keyof Required<Given>]: true | string }
 

@@ -25,8 +25,9 @@ const CAUSES_MAX = 4
 const DIAGNOSTIC_FIELDS = ['code', 'status', 'statusCode', 'error', 'reason', 'type']
 
 /**
- * Describes any thrown value, with its stack and its chain of causes. Never throws. If the result will be stored, pass
- * the runtime as the options: a simulated runtime sets `omitsStacks`, so that runs do not depend on file paths.
+ * Converts any thrown value to `ErrorDetails`, with its stack and its chain of causes. Never throws. If the result will
+ * be stored, pass the `Runtime` as the second argument. A simulated runtime sets `omitsStacks`, so that a simulation
+ * does not depend on the file paths in stack traces.
  */
 export function errorDetails(
   thrown: unknown,

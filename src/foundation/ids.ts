@@ -5,8 +5,9 @@ export type Branded<Value, Name extends string> = Value & { readonly [brand]: Na
 /** The ID of a cluster member, starting at 1. An ID is never reused after its member is removed. */
 export type NodeId = Branded<number, 'NodeId'>
 /**
- * The id of a Raft group; a node hosts many. Group 0 is the system group, also called the first group. It holds the
- * membership, the keyspace settings, the leases, and every keyspace that is not stored elsewhere.
+ * The ID of a Raft group. A node hosts many groups. Group 0, the system group or "first group", holds the membership,
+ * keyspace settings and leases. It also holds keyspace data, except for partitioned, primary-replica and quorum
+ * keyspaces.
  */
 export type GroupId = Branded<number, 'GroupId'>
 /** A Raft term, from 0 (before the first election). */

@@ -5,11 +5,11 @@ export interface Indexed {
 }
 
 /**
- * An unordered set for items that are added and deleted thousands of times a second, such as open calls.
+ * An unordered set for items that are added and deleted thousands of times a second, such as calls in flight.
  *
- * It replaces the built-in `Set`, for which V8 keeps outgrown hash tables, with all their items, until the next major
- * collection. Many finished calls would then be retained for seconds, and the garbage collector would copy them
- * repeatedly.
+ * The built-in `Set` is too costly for this. After V8 resizes a `Set`, the old hash table keeps its items alive until
+ * the next major garbage collection. Deleted items would survive for seconds, and be copied repeatedly by the
+ * collector.
  */
 export class IndexedSet<Item extends Indexed> {
   readonly #items: Item[] = []

@@ -8,11 +8,11 @@ export interface JsonLoss {
 }
 
 /**
- * Finds the first part of a value that `JSON.stringify` changes silently: NaN becomes null, a Map becomes {}.
+ * Finds the first part of a value that `JSON.stringify` changes silently, such as NaN (to null) or a Map (to {}).
+ * Undefined fields and objects with `toJSON` are not reported.
  *
- * A `toJSON` method is trusted, and undefined fields may be omitted. The value has already been stringified, so it has
- * no cycles. This allocation-free pass takes a fraction of the time of `JSON.stringify`, whereas a replacer would
- * double it.
+ * Call it only after `JSON.stringify` has succeeded, because it does not detect cycles. This separate pass allocates
+ * nothing and is cheap, whereas a replacer function would double the time of `JSON.stringify`.
  */
 export function findJsonLoss(value: unknown): JsonLoss | undefined {
   switch (typeof value) {

@@ -1,4 +1,4 @@
-// Every pattern here is anchored or bounded, so the time is linear in the length of the text.
+// Redacts passwords in messages. Every regular expression here is anchored or bounded, so matching takes linear time.
 
 const MAY_HAVE_PASSWORD = /@|:\/\/|pass|pwd/i
 

@@ -24,7 +24,8 @@ export interface ParsedRequest extends IncomingMessage {
 }
 
 /**
- * The `idempotent` middleware of `dure/hono`, for Express and other Connect-style frameworks. It can be mounted before or after the body
+ * Express or Connect middleware that handles each request with an `Idempotency-Key` header once, and replays the stored
+ * response to retries. See `idempotent` in `dure/hono` for the guarantees. It can be mounted before or after the body
  * parser.
  *
  * ```ts
@@ -68,7 +69,8 @@ export function idempotent<Request extends ParsedRequest = ParsedRequest>(
 }
 
 /**
- * The `sessions` middleware of `dure/hono`, for Express and other Connect-style frameworks.
+ * Express or Connect middleware that gives each visitor read-your-writes consistency on `dure.databases`. See
+ * `sessions` in `dure/hono`.
  *
  * ```ts
  * import { sessions } from 'dure/express'
@@ -93,7 +95,8 @@ export function sessions(
 }
 
 /**
- * The `participant` handler of `dure/hono`, for Express. Mount it after the body parser.
+ * An Express route handler through which a service takes part in `dure.reserve` (try-confirm-cancel). See `participant`
+ * in `dure/hono`. Mount it after the body parser.
  *
  * ```ts
  * import { participant } from 'dure/express'
@@ -116,7 +119,8 @@ export function participant<Body = unknown>(
 }
 
 /**
- * The `rateLimit` middleware of `dure/hono`, for Express and other Connect-style frameworks.
+ * Express or Connect middleware that responds with 429 once a key exceeds its rate limit. See `rateLimit` in
+ * `dure/hono`.
  *
  * ```ts
  * import { rateLimit } from 'dure/express'
@@ -138,7 +142,8 @@ export function rateLimit<Request extends IncomingMessage = ParsedRequest>(
 }
 
 /**
- * The `adminApp` of `dure/hono`, for Express. It can be mounted before or after the body parser.
+ * Express middleware that serves the admin console and its HTTP API. See `adminApp` in `dure/hono`. It can be mounted
+ * before or after the body parser.
  *
  * ```ts
  * import { adminApp } from 'dure/express'

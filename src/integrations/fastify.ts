@@ -62,9 +62,11 @@ interface Application {
 export type FastifyPlugin = (application: object, options: object, done: (error?: Error) => void) => void
 
 /**
- * The `idempotent` middleware of `dure/hono`, as a Fastify plugin. It stores what Fastify writes to the connection, after all `onSend`
- * hooks, so a replay does not pass through those hooks again. It looks up the key after all `preHandler` hooks of the route, so
- * authentication runs before `callerOf` and before a replay.
+ * A Fastify plugin that handles each request with an `Idempotency-Key` header once, and replays the stored response to
+ * retries. See `idempotent` in `dure/hono` for the guarantees.
+ *
+ * The response is stored after all `onSend` hooks, so a replay does not pass through them again. The idempotency key is
+ * looked up after all of the route's `preHandler` hooks, so authentication runs before `callerOf` and before a replay.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
@@ -137,7 +139,8 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
 }
 
 /**
- * The `sessions` middleware of `dure/hono`, as a Fastify plugin.
+ * A Fastify plugin that gives each visitor read-your-writes consistency on `dure.databases`. See `sessions` in
+ * `dure/hono`.
  *
  * ```ts
  * import { sessions } from 'dure/fastify'
@@ -200,7 +203,8 @@ async function withoutStream(reply: Reply, payload: unknown): Promise<unknown> {
 }
 
 /**
- * The `participant` handler of `dure/hono`, for Fastify.
+ * A Fastify route handler through which a service takes part in `dure.reserve` (try-confirm-cancel). See `participant`
+ * in `dure/hono`.
  *
  * ```ts
  * import { participant } from 'dure/fastify'
@@ -226,9 +230,11 @@ export function participant<Body = unknown>(
 }
 
 /**
- * The `rateLimit` middleware of `dure/hono`, as a Fastify plugin. It limits the routes of the instance that registers it, in their
- * `preHandler` stage, so `key` sees what earlier hooks have set. If `key` returns nothing, it is called again after the route's other
- * `preHandler` hooks, which may authenticate.
+ * A Fastify plugin that responds with 429 once a key exceeds its rate limit. See `rateLimit` in `dure/hono`.
+ *
+ * It applies to the routes of the instance that registers it. It runs as a `preHandler` hook, so the `key` callback
+ * sees what earlier hooks have set. If `key` returns nothing, it is called again after the route's other `preHandler`
+ * hooks, in case one of them authenticates the caller.
  *
  * ```ts
  * import { rateLimit } from 'dure/fastify'
@@ -269,7 +275,8 @@ interface RoutingApplication {
 }
 
 /**
- * The `adminApp` of `dure/hono`, as a Fastify plugin. `authorize` runs after the application's hooks, so it sees what they have set.
+ * A Fastify plugin that serves the admin console and its HTTP API. See `adminApp` in `dure/hono`. `authorize` runs
+ * after the application's hooks, so it sees what they have set.
  *
  * ```ts
  * import { adminApp } from 'dure/fastify'

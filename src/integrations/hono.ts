@@ -56,8 +56,8 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
       run: () => next(),
       status: () => c.res.status,
       response: () => bufferResponse(c),
-      // Get the headers that earlier middleware has set from a temporary response. Reading `c.res` instead would change
-      // how Hono merges them with the handler's headers.
+      // Create a temporary response to read the headers set by earlier middleware. Reading `c.res` instead would change
+      // how Hono merges those headers with the handler's.
       earlierHeaders: () => [...c.newResponse(null).headers],
     })
     if (replacement === undefined) return undefined

@@ -91,8 +91,8 @@ async function withFileContents(uploads: unknown): Promise<unknown> {
 }
 
 /**
- * Stands in for the content of an uploaded file that cannot be read, because it went to other storage. `parsedDigest`
- * gives no fingerprint for a Blob, so the request's body is not compared with that of a retry.
+ * A placeholder for an uploaded file whose content cannot be read, for example because it was streamed to remote
+ * storage. A body that contains a Blob gets no fingerprint, so it is not compared with the body of a retry.
  */
 const NOT_IN_MEMORY = new Blob([])
 

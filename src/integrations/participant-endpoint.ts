@@ -7,7 +7,10 @@ import {
 } from '../blocks/reservation/hold-handler.ts'
 import { componentsOf } from './components-of.ts'
 
-/** The part of `participant` that all frameworks share. It also starts the worker that finishes the reservations of processes that died. */
+/**
+ * The framework-independent core of the `participant` route handler (try-confirm-cancel). It also starts a worker that
+ * completes reservations left unfinished by crashed processes.
+ */
 export function participantEndpoint<Body>(
   dure: Dure,
   holder: Holder<Body>,

@@ -62,7 +62,7 @@ export function rateLimitCheck<Request>(
     refuseArgument(`cost is ${described(costOf)}`, 'pass a function from the request to a number')
   if (typeof failOpen !== 'boolean') refuseArgument(`failOpen is ${described(failOpen)}`, 'use true or false')
   validateCallOptions({ timeoutMs })
-  // Logs an outage when it starts and when it ends, and not for each request.
+  // Tracks store failures, so that an outage is logged only when it starts and ends instead of on every request.
   const task = new BackgroundTask(context, { where: `limiter ${limiter.name}`, action: 'check requests' })
   return async (request, onNoKey) => {
     const cost = await costOf(request)

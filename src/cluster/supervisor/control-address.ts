@@ -8,8 +8,8 @@ const SOCKET_PATH_BYTES_MAX = 103
 const RECORD = 'control.path'
 
 /**
- * The address at which this directory's supervisor listens. The directory must exist. If its path is too long for a
- * socket, the socket is placed elsewhere.
+ * Chooses the control socket's address for a cluster directory, which must exist. The socket is in that directory, or
+ * in the temporary directory if the path would be too long. Windows uses a named pipe.
  */
 export function chooseControlAddress(
   directory: string,

@@ -1,9 +1,9 @@
 import * as z from 'zod'
 
 /**
- * A request from the CLI to a supervisor: one line of JSON, answered by one line. `restart` stops a node gracefully and
- * starts it, and `stop` stops the whole cluster gracefully. `add` and `remove` follow a membership change that the
- * cluster has committed.
+ * A request from the CLI to a supervisor. The request and its response are each one line of JSON. `restart` gracefully
+ * restarts one node, and `stop` gracefully stops the whole cluster. `add` and `remove` are sent after the cluster has
+ * committed the membership change.
  */
 export const controlRequest = z.discriminatedUnion('command', [
   z.object({
@@ -35,5 +35,5 @@ export const controlResponse = z.union([
 ])
 export type ControlResponse = z.output<typeof controlResponse>
 
-/** The maximum size of a request. Real requests are small, so a larger one belongs to another protocol. */
+/** The maximum size of a control request. Valid requests are far smaller, so larger input is not from the CLI. */
 export const REQUEST_BYTES_MAX = 4_096

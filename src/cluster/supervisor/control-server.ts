@@ -9,7 +9,8 @@ import {
 } from './control-protocol.ts'
 
 /**
- * Listens for the CLI. The directory is already locked, so an existing socket is a leftover of a crashed supervisor.
+ * Listens for CLI requests on the control socket. An existing socket file is removed first: this process holds the
+ * directory lock, so the file can only be left over from a crashed supervisor.
  */
 export async function listenForControl(
   address: string,

@@ -75,7 +75,7 @@ export class NodeProcess {
     this.#state = 'starting'
     this.#ending = null
     this.#reason = null
-    // A write to a dead node is reported through its exit, so this error is ignored.
+    // Ignore errors from writing to a dead child's stdin. The `close` handler below reports that it died.
     child.stdin!.on('error', () => {})
     this.#exited = new Promise((resolve) => {
       // Wait for `close` rather than `exit`, because only then has all of the child's output been read.
@@ -88,8 +88,8 @@ export class NodeProcess {
   }
 
   /**
-   * Waits for `timeMs`, and throws `unavailable` if the node exits meanwhile. A restarted node does that when the cause
-   * of its last failure is still present.
+   * Checks that the node stays up for `timeMs`, and throws `unavailable` otherwise. A restarted node soon exits again
+   * if the cause of its last failure is still present.
    */
   async requireToStay(timeMs: number): Promise<void> {
     let timer: NodeJS.Timeout | undefined

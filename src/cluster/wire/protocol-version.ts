@@ -35,9 +35,9 @@ export const SHARED_LEASES_VERSION = 9
 /** The first version with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
 export const CLAIMS_VERSION = 10
 /**
- * The first version whose state machine flags rows for reindexing when a commit writes them without maintaining their
- * secondary indexes.
+ * The first protocol version with change tracking: if a commit writes a row without updating its secondary indexes, the
+ * state machine flags the row for reindexing.
  */
 export const CHANGE_TRACKING_VERSION = 11
-/** The first version in which keyspaces that were created with settings can be deleted. */
+/** The first protocol version that can delete an explicitly configured keyspace, such as a quorum keyspace. */
 export const KEYSPACE_REMOVAL_VERSION = 11

@@ -4,7 +4,7 @@ export interface Capabilities {
   readonly engine: string
   /** Whether the server refuses every request that would change data. */
   readonly read_only: boolean
-  /** The server observes the nodes of a Dure cluster. */
+  /** Whether the server monitors the nodes of a Dure cluster. */
   readonly has_cluster: boolean
   readonly has_traces: boolean
 }

@@ -31,8 +31,8 @@ export interface ObservedNode {
   /** The process state according to its supervisor, if there is one. */
   readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
   /**
-   * The node's state as another member infers it. Used if the node's HTTP port is reachable only from its own
-   * machine.
+   * The node's Raft state as seen by another member. This is the fallback when the node cannot be queried, for example
+   * because it serves HTTP only on loopback.
    */
   readonly heard?: Pick<StateChange, 'state' | 'term' | 'leader_id'> | undefined
   /** Set for the node of this process, which is queried directly instead of over HTTP. */
@@ -80,16 +80,18 @@ interface Memory {
   readonly blocks: RingBuffer<Learned<BlockStatistics>>
   readonly lists: ListHistory
   status: NodeStatus | undefined
-  /** The next request asks for data after this time, which is by the node's own clock. */
+  /**
+   * The time up to which this node's timeline has been fetched, by the node's own clock. The next request starts there.
+   */
   askedToMs: number
   answeredAtMs: number
   feed: TimelineFeed | undefined
 }
 
 /**
- * Gathers the timelines of all nodes, and keeps what it has learned of a node after the node dies. It polls only on
- * demand. While any number of dashboards are open, each node sends its updates over one stream. A node whose stream
- * has ended or is silent is polled instead.
+ * Collects each node's timeline (its recent states and metrics), and keeps it even after the node dies. Nodes are
+ * queried only on demand. While dashboards are open, they all share one update stream per node. If a stream ends or
+ * goes silent, that node is polled instead.
  */
 export class ClusterObserver {
   readonly #options: ObserverOptions
@@ -97,8 +99,8 @@ export class ClusterObserver {
   readonly #beganMs = nowMs()
   readonly #cache = new ResponseCache(SHARED_MS)
   /**
-   * The version of the observed state, incremented for each response from a node. Dashboards that have the same data
-   * are at the same round, so they can share the next update.
+   * A version counter for the observed state, incremented for each response from a node. Dashboards that last saw the
+   * same version can be sent the same update.
    */
   #round = 0
   #polledAtMs = Number.NEGATIVE_INFINITY
@@ -144,8 +146,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Polls the nodes in the background. Does nothing while an open dashboard is driving the polling, so that background
-   * polls do not keep the nodes' streams open after the dashboard closes.
+   * Runs a background poll, unless the nodes were polled in the last few seconds. Closely spaced polls are taken as a
+   * sign of an open dashboard, so a background poll at that time would keep the nodes' streams open needlessly.
    */
   async observeUnwatched(): Promise<void> {
     if (!this.#isWatched()) await this.observe()
@@ -211,8 +213,8 @@ export class ClusterObserver {
   }
 
   /**
-   * The running nodes. Members that have the same loopback address as this node are skipped, because that address
-   * would reach this node.
+   * Returns the running nodes that can be queried. Another member with the same HTTP address as the local node (a
+   * loopback address) is skipped, because the request would reach the local node.
    */
   #reachable(): ObservedNode[] {
     const nodes = this.#options.nodes()
@@ -251,14 +253,14 @@ export class ClusterObserver {
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (response !== undefined) learn(memory, response, round)
-    // Forget the closed stream so that it is reopened, unless the node is responding and has refused to stream. A
-    // refusal is forgotten when the node goes down, because it may come back with a newer version that supports
+    // Drop the closed stream so that it is reopened. Keep a refused stream while the node stays up, to avoid asking
+    // again. Once the node goes down, drop that too, because the node may restart with a version that supports
     // streaming.
     if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
-    // Fall back on what other members report about the node, unless its request stalled. A paused node keeps its
-    // connections open, so their reports about it are misleading.
+    // Other members' reports about the node are a fallback, but ignore them if our request to the node stalled. A
+    // paused node keeps its connections open, so the other members still see it as alive.
     const byOthers = read === 'stalled' ? undefined : node.heard
     // Choose a fallback if the node sent no timeline. If the node did not respond, use what other members report about
     // it. If it runs an older version without timelines, use its plain status.
@@ -270,7 +272,7 @@ export class ClusterObserver {
     const life = mayAnswer ? (isSilent ? 'silent' : 'running') : process.life
     const last = memory.lives.last?.fact
     if (life === last?.life || (life === 'running' && !isHeard)) return
-    // When a node is first seen running, date that back to the first entry of its own timeline.
+    // When a running node is seen for the first time, take its start time from the first entry of its timeline.
     const begun = life === 'running' && last === undefined ? memory.states.first?.fact.at_ms : undefined
     const at_ms = (life === 'silent' ? this.#silentSinceMs(node.node, memory) : begun) ?? nowMs()
     const { ending } = process ?? {}

@@ -13,7 +13,10 @@ import type { ClusterObserver } from './cluster-observer.ts'
 import { pageHtml, pagePolicy } from './page-html.ts'
 import { traceViewRoutes } from './trace-view-routes.ts'
 
-/** How long the HTML response waits for the initial state, so that it is fast whatever the nodes do. */
+/**
+ * Maximum time to wait for the cluster state before serving the HTML page without it, so that slow nodes cannot delay
+ * the page.
+ */
 const RESPONSE_MS_MAX = 400
 const PATH = '/v1/dashboard'
 const LIST_PATH = '/v1/dashboard/list'
@@ -45,7 +48,9 @@ export const copiesQuery = z.strictObject({
   key: z.string().min(1, 'is empty').meta({ description: 'The key.' }),
 })
 
-/** Serves the dashboard at `/` and its data at `/v1/dashboard`. With a token, the dashboard may make changes. */
+/**
+ * Serves the dashboard at `/` and its data at `/v1/dashboard`. The page is read-only unless a CSRF `token` is given.
+ */
 export function dashboardRoutes(
   observer: ClusterObserver,
   options: StreamEnds & { readonly token?: string },

@@ -28,15 +28,19 @@ export interface NodeUpdate {
 /** The response of `GET /v1/dashboard`. */
 export interface DashboardState {
   readonly now_ms: number
-  /** When this server started observing. Round numbers are meaningful only for the same `began_ms`. */
+  /**
+   * When this server started observing the cluster. If it changes, the server has restarted and earlier `round` values
+   * no longer apply.
+   */
   readonly began_ms: number
-  /** Pass it as `?after=` to get only newer data. */
+  /** The version of this state. Pass it as `?after=` in the next request to get only newer data. */
   readonly round: number
   readonly cluster_id: string
   /** The voting members according to the newest status. Learners do not count towards a majority. */
   readonly voters: readonly number[]
   /**
-   * The program name and the options with which terminal commands reach this cluster. Null for a read-only dashboard.
+   * Used to show the CLI equivalent of each button: `program` is the command name, and `where` holds the flags that
+   * select this cluster. Null for a read-only dashboard.
    */
   readonly commands: { readonly program: string; readonly where: string } | null
   readonly nodes: readonly NodeUpdate[]

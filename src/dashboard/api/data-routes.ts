@@ -19,7 +19,7 @@ import { consoleRoute } from './console-route.ts'
 import type { OperationGuard } from './operation-guard.ts'
 
 export interface DataRoutesOptions {
-  /** Returns the Dure client, always the same one. It is called for each request, so it can connect on first use. */
+  /** Returns the shared Dure client. This is a function so that the connection can be opened on the first request. */
   readonly dure: () => Promise<Dure>
   readonly capabilities: () => Capabilities
   readonly guard: OperationGuard

@@ -10,7 +10,10 @@ export interface KeyPlacement {
   readonly slot: number
   readonly nodes: readonly {
     readonly node: number
-    /** Whether the node is a replica of the key. Other nodes hold it only until they have handed it off. */
+    /**
+     * Whether the node is one of the key's assigned replicas. Any other node holds the key only until it has handed it
+     * off.
+     */
     readonly keeps: boolean
     readonly state: 'value' | 'deleted' | 'none' | 'away'
     /** The version of the key on this node; 0 if the node does not have the key. */

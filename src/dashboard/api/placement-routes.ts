@@ -21,12 +21,12 @@ export type KeyspaceRequester = MembersClient['keyspace']
 
 const TIMEOUT_MS = 10_000
 /**
- * The minimum and maximum time for which a placement response is cached. Computing the key distribution counts all
- * keys, so the more keys there are, the longer it is cached.
+ * The minimum and maximum time to cache a placement response. Computing the key distribution counts every key, so the
+ * response is cached longer for larger keyspaces.
  */
 const [SHARED_MS, SHARED_MS_MAX] = [2_000, 10 * 60_000]
 
-/** Serves the replica placement of keyspaces that were created with settings. */
+/** Serves the API that shows which nodes hold a quorum, partitioned or primary-replica keyspace. */
 export function placementRoutes(keyspace: KeyspaceRequester): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   const responses = new ResponseCache(SHARED_MS, SHARED_MS_MAX)

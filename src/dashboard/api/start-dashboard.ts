@@ -105,8 +105,8 @@ export async function startDashboard(
   const guard = operationGuard({
     readOnlyReason: readOnly ? 'this dashboard was started with --read-only' : undefined,
     audit({ operation, details, status }, c) {
-      // Workers write too often to log each write. A write from a browser (with an `Origin` header) comes from an
-      // operator, and is logged.
+      // Audit only operator actions and writes from a browser (those with an `Origin` header). Workers' writes are too
+      // frequent to log.
       if (operation.access === 'operate' || c.req.header('origin') !== undefined)
         log.info('audit', { what: describeChange(operation, details), status })
     },

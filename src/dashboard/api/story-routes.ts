@@ -18,8 +18,8 @@ type StoryQuery = z.infer<typeof storyQuery>
 export type PlayStory = (query: StoryQuery) => Promise<Story>
 
 /**
- * Serves simulated runs for the tour. There are a few dozen and they are deterministic, so each is simulated once,
- * one at a time, and cached.
+ * Serves the protocol simulations ("stories") that the dashboard's guided tour shows. They run one at a time. Results
+ * are cached, because there are only a few dozen simulations and they are deterministic.
  */
 export function storyRoutes(play: PlayStory): Hono<NodeEnv> {
   const played = new Map<string, Promise<Story>>()

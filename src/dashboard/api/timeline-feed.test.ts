@@ -54,7 +54,10 @@ afterEach(() => {
 const enter = (term: number): void =>
   timeline.observer.stepped!(groupId(0), { role: 'follower', term } as unknown as Raft)
 
-/** Two consecutive rounds make the observer assume that a dashboard is open. */
+/**
+ * Creates an observer that streams from the node. Two polls in quick succession make it assume that a dashboard is
+ * open.
+ */
 async function watch() {
   const observer = new ClusterObserver({ commands: null, nodes: () => [{ node: 1, http }], roundMs: 0 })
   const look = async () => (await observer.readState(0)).nodes[0]!

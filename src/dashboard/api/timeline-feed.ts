@@ -16,8 +16,8 @@ export interface FeedResponse {
 export const UNWATCHED_MS = 3_000
 
 /**
- * Streams the timeline of one node, which costs the node far less than a request per round. It closes itself when
- * `take` is no longer called.
+ * Receives one node's timeline as server-sent events, which costs the node far less than being polled. The stream
+ * closes itself if `take` has not been called for a while.
  */
 export class TimelineFeed {
   readonly #request: ClientRequest

@@ -41,7 +41,7 @@ const CLOSE_TIMEOUT_MS = 2_000
 const BLOCK_ROW = '+'.charCodeAt(0)
 const isOwnLease = (): boolean => false
 
-/** Implements the key-value port on Cassandra, with single-key operations only. */
+/** Implements `KeyValueStore` on Cassandra, with single-key operations only. */
 export class CassandraStore implements KeyValueStore {
   readonly guarantees: Guarantees
   readonly #session: Session

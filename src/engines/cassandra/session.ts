@@ -63,7 +63,8 @@ export class Session {
   }
 
   async close(): Promise<void> {
-    // The driver ignores `shutdown()` while it is connecting, so call it again when the connection attempt has ended.
+    // The driver ignores `shutdown()` while connecting, so also schedule a shutdown for when the connection attempt
+    // ends.
     if (!this.#isReady) void this.#connecting?.finally(() => this.#client.shutdown()).catch(() => undefined)
     await this.#client.shutdown()
   }
@@ -122,8 +123,8 @@ export class Session {
 }
 
 /**
- * Waits before a retry, using exponential backoff with jitter that starts from the duration of the last attempt.
- * Lightweight transactions on the same key (Paxos proposers) keep preempting each other until some of them wait.
+ * Waits before a retry, using exponential backoff with jitter. The base delay is at least as long as the last attempt
+ * took. Without backoff, lightweight transactions on one key would keep preempting each other's Paxos rounds.
  */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
   const firstMs = Math.max(PAUSE_MS, tookMs)

@@ -14,8 +14,8 @@ export interface Write {
 
 const WRITER_BYTES = 8
 /**
- * The number of writer ids that a row keeps, one for each of its latest versions. A call that lost a response looks for
- * its own id among them to learn whether its write was applied.
+ * Each row stores the ids of the calls that wrote its latest versions, up to this many. If a call's response is lost,
+ * the call looks for its own id there to learn whether its write was applied.
  */
 const WRITERS_MAX = 64
 

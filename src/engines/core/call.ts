@@ -120,7 +120,7 @@ export class Calls {
   #isClosed = false
 
   /**
-   * `problem` is the explanation that a call's timeout error gives if no attempt has failed with a more specific one.
+   * `problem` is the default explanation in a call's timeout error. A failed attempt replaces it with a specific one.
    */
   constructor(problem?: string) {
     this.#problem = problem

@@ -51,7 +51,7 @@ export class HeldLease implements Lease {
   }
 
   release(options?: CallOptions): Promise<void> {
-    // Abort the holder's signal first, so that it stops relying on the lease before the lease's keys are removed.
+    // Abort the signal before revoking, so that the holder stops relying on the lease before its keys are removed.
     this.lose('it was released')
     this.#release ??= this.#revoke(options).catch((error: unknown) => {
       // Revoking failed and the lease may still exist, so let the next call of `release` try again.

@@ -35,8 +35,10 @@ interface LeasedPair extends KeyValue {
 }
 
 /**
- * Reads all records of a store from one etcd revision, in order to copy them. The engine uses etcd leases both for the
- * TTLs of values and for leases that processes hold. Only the latter have a key under `\0dure/lease/`.
+ * Reads all records of a store at one etcd revision, for copying them to another store.
+ *
+ * An etcd lease on a key stands for either a TTL or a Dure lease that a process holds. They are told apart by the key
+ * under `\0dure/lease/`, which only a Dure lease has.
  */
 export class EtcdSource implements RecordSource {
   readonly #keys: Keys
@@ -81,9 +83,9 @@ export class EtcdSource implements RecordSource {
   }
 
   /**
-   * Before the data is copied, writes a change mark (a request to reindex) for each row that was written without
-   * updating its secondary indexes. The etcd engine writes these marks lazily. Other engines expect a mark to be
-   * written together with its row, so the copy's target would never reindex a row that arrives unmarked.
+   * Writes all outstanding change marks before the data is copied. A change mark flags a row whose secondary indexes
+   * are out of date. The etcd engine writes marks lazily, but other engines write them together with the row, so the
+   * destination would never reindex a row that arrived without its mark.
    */
   async #syncChangeMarks(): Promise<void> {
     const options = { timeoutMs: this.#timeoutMs }

@@ -89,7 +89,7 @@ export const etcdGuarantees: Guarantees = {
   leases: true,
 }
 
-/** Implements the key-value port on an etcd cluster. */
+/** Implements `KeyValueStore` on an etcd cluster. */
 export class EtcdStore implements KeyValueStore {
   readonly guarantees: Guarantees = etcdGuarantees
   readonly #calls = new Calls('no etcd member responded')
@@ -211,7 +211,10 @@ export class EtcdStore implements KeyValueStore {
     return this.close()
   }
 
-  /** A generator, so that the arguments are validated when the first row is requested, as in all engines. */
+  /**
+   * Reads a key range. It is a generator so that invalid arguments throw on the first iteration, not at the call, as in
+   * the other engines.
+   */
   async *#range(
     range: KeyRange,
     options: RangeOptions | undefined,

@@ -79,8 +79,8 @@ export class Keys {
   toEtcdRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
     if (to === undefined) return { from: this.#lower(from), end: this.#end }
     const range = { from: this.#lower(from), end: this.#prefixed(to) }
-    // Return undefined for an empty range. A range that ends at a single zero byte is empty too, because no key sorts
-    // before that byte, but etcd would read it as "no upper bound".
+    // An upper bound of a single zero byte must not be sent to etcd, which would read it as "no upper bound". No key
+    // sorts before that byte, so treat the range as empty.
     return isToTheEnd(range.end) || isEmpty(range) ? undefined : range
   }
 

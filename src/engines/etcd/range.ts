@@ -32,7 +32,8 @@ export async function* readRange(
   const pageRows = options?.pageSize ?? PAGE_ROWS
   let rows = Math.min(pageRows, FIRST_PAGE_ROWS)
   let revision = 0
-  // An empty range sends no request, so run an empty call that throws if the signal is aborted or the store is closed.
+  // An empty range needs no request, but must still throw if the signal is aborted or the store is closed. `calls.run`
+  // makes those checks.
   if (parts.length === 0) await calls.run(options, async () => {})
   for (const part of parts) {
     let rest: EtcdRange | undefined = part
@@ -42,8 +43,8 @@ export async function* readRange(
       let bytes = 0
       for (const { key, value, modRevision } of page.pairs) {
         bytes += key.length + value.length
-        // If the signal aborted or the store closed since the last row, run an empty call, which throws the matching
-        // error.
+        // Stop if the signal aborted or the store closed since the last row. `calls.run` is used only to throw the
+        // right error.
         if (options?.signal?.aborted === true || calls.isClosed) await calls.run(options, async () => {})
         yield {
           key: keys.toUserKey(key),
@@ -77,8 +78,8 @@ function readPage(
 ): Promise<Page> {
   return calls.run(options, async (call) => {
     for (let isRetry = false; ; isRetry = true) {
-      // Use a stale (serializable) read only for the first attempt, because a lagging member may not have reached the
-      // revision at which the range's first page was read.
+      // Allow a stale (serializable) read only on the first attempt. It fails on a lagging member that has not reached
+      // the first page's revision, so a retry uses a linearizable read.
       const serializable = allowsStaleRead(options) && !isRetry
       const reverse = options?.reverse === true
       const keysOnly = options?.valueBytesMax === 0

@@ -8,7 +8,8 @@ import { RequestFailed } from './connection/identity.ts'
 import { toDureError } from './connection/to-dure-error.ts'
 
 /**
- * The longest timeout of a request's first attempt, after which another member is tried. It doubles with each attempt.
+ * The upper limit on the timeout of a request's first attempt. After a timeout, the request is retried on another etcd
+ * member with the timeout doubled.
  */
 const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }

@@ -14,8 +14,8 @@ import {
 } from './wire/key-value-messages.ts'
 
 /**
- * The number of keys per page when scanning for modified rows. Pages are large because each one is expensive: to filter
- * by revision, etcd reads all the rest of the range. Large pages are affordable because they hold no values.
+ * The number of keys per page when scanning for modified rows. To filter by revision, etcd reads the whole remaining
+ * range for every page, so few large pages are cheapest. They carry no values, so they stay small in bytes.
  */
 const PAGE_KEYS = 4_000
 /**
@@ -96,8 +96,8 @@ async function markForeign(
   const marks = rows
     .filter((_, i) => (pairs[i]?.modRevision ?? 0) < changed[i]!.modRevision)
     .map((row) => index.mark(row))
-  // Remove duplicate marks. Every key that is too long for a mark of its own maps to the same `Uint8Array`, the mark
-  // that means "reindex all rows".
+  // Remove duplicate change marks. They occur because all overlong keys share one mark (the same `Uint8Array`
+  // instance), which means "reindex all rows".
   const operations = [...new Set(marks)].map((key) => ({ kind: 'put' as const, key, value: noValue }))
   if (operations.length > 0) await dependencies.store.commit({ operations }, options)
 }

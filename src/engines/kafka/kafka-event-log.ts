@@ -47,15 +47,15 @@ const READ_COMMITTED = 1
 const TOPIC_RESOURCE = 2
 
 /**
- * Implements the event-log port on Kafka. A Dure topic is the Kafka topic of the same name, and includes the
- * events that other programs publish there.
+ * Implements `EventLog` on Kafka. A Dure topic is the Kafka topic of the same name, and includes the events that other
+ * programs publish there.
  *
  * Readers store their own positions, so they join no Kafka consumer group and commit no offsets.
  */
 export class KafkaEventLog implements EventLog, AsyncDisposable {
   /**
-   * Durability is `memory`, because by default Kafka acknowledges a write before syncing it to disk, even when only one
-   * replica is in sync.
+   * Durability is `memory`, because by default Kafka acknowledges a write without syncing it to disk. It does so even
+   * when only one replica has the write.
    */
   readonly guarantees: LogGuarantees = { engine: 'kafka', durability: 'memory', atomic: false }
   readonly #package: KafkaPackage
@@ -181,8 +181,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       next[partition] ??= 0
       return ends === undefined || next[partition] < (ends[partition] ?? 0)
     }
-    // Use a separate connection, because a broker handles a connection's requests in order and a fetch waits
-    // for events.
+    // Give this reader its own connections. A broker handles a connection's requests in order, so a long-polling fetch
+    // would block other requests on a shared connection.
     const consumer = new this.#package.Consumer({ ...this.#base, groupId: 'dure' })
     const { promise: ended, resolve: end } = withResolvers<undefined>()
     const abort = (): void => end(undefined)

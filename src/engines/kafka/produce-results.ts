@@ -1,4 +1,7 @@
-/** The protocol's error codes for a batch that the broker will never accept as it is. */
+/**
+ * The Kafka error codes that reject a batch permanently, each with its explanation. Resending the same batch would fail
+ * again.
+ */
 const REFUSALS: Readonly<Record<number, string>> = {
   10: "it exceeds the topic's max.message.bytes (MESSAGE_TOO_LARGE)",
   18: "it exceeds the topic's segment.bytes (RECORD_LIST_TOO_LARGE)",

@@ -118,8 +118,8 @@ export function eventsOf(
 }
 
 /**
- * Other programs also write to the topic, so missing metadata is derived from the record's position and
- * timestamp.
+ * Converts a Kafka record to a Dure event. Records from other producers may lack Dure's headers; the event's id and
+ * time are then derived from the record's position and timestamp.
  */
 function eventOf(
   record: KafkaRecord,
@@ -128,8 +128,8 @@ function eventOf(
   timeMs: number,
 ): LogEvent {
   const trace = headerOf(record, TRACE)
-  // Prefer the event time in the record's header. It may differ from the record's timestamp, because Kafka rejects
-  // timestamps that are too far from the broker's clock.
+  // Prefer the event time in the header. The record's own timestamp cannot always hold the event time, because Kafka
+  // rejects timestamps that are too far from the broker's clock.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
   return {
     partition,

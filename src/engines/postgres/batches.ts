@@ -19,7 +19,9 @@ export interface Batch {
   keepFor(durationMs: number): void
 }
 
-/** Reports that a batch certainly had no effect. Its requests return to the head of the queue. */
+/**
+ * The result of `sendBatch` when the batch definitely had no effect. Its requests go back to the front of the queue.
+ */
 export interface Postponed {
   /** Decides whether a call's request is sent again. If it returns false, the call is left to time out. */
   readonly shouldResend: (call: Call) => boolean
@@ -47,16 +49,16 @@ const BATCH_MS = 60_000
 const CHECK_MS = 100
 
 /**
- * Batches requests: those that arrive while earlier batches are in flight are sent together as one statement. A request
- * never joins a statement that has already started, so its response never reflects a state from before the request.
+ * Combines the requests that arrive while earlier statements are in flight into one SQL statement. That statement
+ * always starts after its requests were made, so no request gets a stale result.
  */
 export class Batches<Request, Response> {
   readonly #options: BatchOptions<Request, Response>
   #waiting: Waiting<Request, Response>[] = []
   #inFlight = 0
   /**
-   * The reason why the last batch had no effect and was put back in the queue, such as a held lock. Otherwise
-   * undefined.
+   * Why the last batch was requeued without taking effect, for example because a lock was held. Undefined if it was not
+   * requeued.
    */
   #obstacle: string | undefined
 

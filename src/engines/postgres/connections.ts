@@ -60,7 +60,7 @@ export class Connections {
     return this.#servers[this.#failures % this.#servers.length]!
   }
 
-  /** Creates or upgrades the schema, unless that is already done. Returns the revision that it found. */
+  /** Creates or upgrades the schema if necessary. Returns the schema revision from before the upgrade. */
   prepare(call: Call): Promise<number> {
     return this.#attempt(call, false, () => {
       this.#prepared ??= this.#prepareSchema().catch((error: unknown) => {
@@ -72,8 +72,9 @@ export class Connections {
   }
 
   /**
-   * Runs a statement, which must leave no session state: the connection may belong to the application's pool. With `tx`
-   * it must take and return only text, because the application's driver converts other types in its own way.
+   * Runs a statement. The statement must not change session state, because the connection may belong to the
+   * application's pool. If it runs in the application's transaction `tx`, its parameters and results must all be text,
+   * because the application's driver converts other types in its own way.
    */
   async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
     await this.prepare(call)

@@ -16,8 +16,8 @@ const BYSTANDER_POLL_MS = 5_000
  */
 const BACKLOG_POLL_MS = 50
 /**
- * For this long after a row expires, only the expirer (the client elected to remove expired rows) removes it. After
- * that, any client does.
+ * The head start of the expirer, which is the client responsible for removing expired rows. Any other client removes a
+ * row only once it has been expired for this long.
  */
 const GRACE_MS = 250
 const CALL_MS = 5_000
@@ -43,9 +43,9 @@ export class Expiry {
   #timer: NodeJS.Timeout | undefined
   #pollAtMs = 0
   /**
-   * The next polling interval, used while this client is neither the expirer (the client that removes expired rows) nor
-   * its standby. The first interval is halved to offset these polls from the periodic poll of the store's watches. If
-   * both ran at the same time, the pool would open a second connection.
+   * The delay until the next poll for expired rows, while other clients are responsible for removing them. The first
+   * delay is halved so that these polls do not coincide with the watches' periodic poll, which would make the pool open
+   * a second connection.
    */
   #bystanderPollMs = BYSTANDER_POLL_MS / 2
   #isClosed = false
@@ -61,9 +61,9 @@ export class Expiry {
   }
 
   /**
-   * If the committed transaction wrote rows with a short TTL, polls every `POLL_MS` until they have expired. Normally
-   * an elected client removes expired rows. If that client dies, this one must remove them, and its usual polling
-   * interval is too long to do so on time.
+   * Switches to fast polling (`POLL_MS`) if the committed transaction wrote rows with a short TTL, until those rows
+   * expire. One elected client normally removes expired rows. Fast polling lets this client remove them on time if the
+   * elected one dies.
    */
   expect({ operations }: Transaction): void {
     const nowMs = performance.now()

@@ -31,7 +31,9 @@ interface State {
   readonly commits: number
 }
 
-/** One watch's view of the feed. The feed advances `position` whenever a read covers the range. */
+/**
+ * One watch's read state in the change feed. `position` advances with each read that includes the watched key range.
+ */
 export interface Reader {
   readonly watched: WatchedRange
   readonly history: string
@@ -41,7 +43,7 @@ export interface Reader {
    * `fallback` for the periodic poll that covers lost notifications. Undefined if no read is needed.
    */
   staleBy: 'hint' | 'fallback' | undefined
-  /** Present while the watch waits for a read. */
+  /** The pending call of `Feed.next`, if the watch is waiting for changes. */
   waiting: Waiting | undefined
   isReading: boolean
 }
@@ -107,9 +109,9 @@ export class Feed {
   }
 
   /**
-   * Waits for the next changes, even across server restarts. Rejects with `compacted` if some of the changes are no
-   * longer retained. A reader's first call (`isFirst`) validates the reader's position, so it resolves after one read
-   * and rejects on any error.
+   * Waits for the reader's next changes, even across server restarts. Rejects with `compacted` if some of them are no
+   * longer retained. With `isFirst`, the call validates the start position instead of waiting: it resolves after one
+   * read, even with no changes, and rejects on any error.
    */
   next(reader: Reader, isFirst = false): Promise<readonly FeedChange[]> {
     return new Promise((resolve, reject) => {
@@ -192,8 +194,8 @@ export class Feed {
       const readers = [...this.#due]
       this.#due.clear()
       for (const reader of readers) reader.isReading = true
-      // If the page was full, read again for only the readers that got no changes from it. Otherwise a watch that is
-      // far behind could fill every page and starve them.
+      // After a full page, read again for only those readers that got no changes. Otherwise one watch that is far
+      // behind could fill every page and starve the others.
       for (let rest = readers; rest.length > 0; ) rest = await this.#read(rest)
     } while (this.#due.size > 0)
     this.#readCount--

@@ -12,7 +12,8 @@ export async function readFirstPage(
   call: Call,
   query: { readonly text: string; readonly values: readonly unknown[] },
 ): ReturnType<Connections['query']> {
-  // The join has one outer row, so it keeps the order of the page. It returns one row of nulls for an empty page.
+  // The left side of this join is a single row, so the join preserves the page's row order. An empty page yields one
+  // row whose page columns are null.
   const text = `select is_staged, page.* from ${connections.schema}.is_range_staged($1, $2) as is_staged
     left join lateral (select * from (${query.text}) as found where not is_staged) as page on true`
   const rows = await connections.query(call, { text, values: query.values })

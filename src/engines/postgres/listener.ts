@@ -114,8 +114,8 @@ export class Listener {
     // A connection pooler announces a made-up backend process id to its clients, so if the announced id equals
     // `pg_backend_pid()`, the connection is direct.
     if (pid === (client as { readonly processID?: number }).processID) return true
-    // A pooler in session mode is acceptable too. In that mode the server session stays the same and runs no other
-    // client's statements.
+    // The connection goes through a pooler, which is acceptable only in session mode. Detect that mode by checking
+    // several times that our backend process stays the same and runs no other client's statements.
     const text = 'select from pg_stat_activity where pid = $1 and query = $2'
     for (let check = 0; check < SESSION_CHECKS; check++) {
       const untouched = await this.#connections.query(call, { text, values: [pid, marked] })

@@ -1,8 +1,8 @@
 import type { Call } from '../core/call.ts'
 
 /**
- * The maximum time reserved before a call's deadline for the server's response. The wait for the write lock ends early
- * by the reserved time, so that the call can still learn that nothing was written.
+ * The server stops waiting for the write lock up to this long before the call's deadline. That leaves time for its
+ * response to arrive, so the caller learns that nothing was written instead of getting an unknown outcome.
  */
 const RESPONSE_MS_MAX = 250
 const RESPONSE_SHARE = 0.2

@@ -16,7 +16,10 @@ export function migrationSql({ schema, role }: Target): string {
   return migrationScript(schema, role)
 }
 
-/** Creates or upgrades the schema, as the first call of a store does. `before` is 0 if the schema was missing. */
+/**
+ * Creates or upgrades the schema, as a store otherwise does on first use. Returns the schema revision before and after;
+ * `before` is 0 if the schema did not exist.
+ */
 export async function applyMigration(
   url: string,
   { schema, role }: Target,

@@ -19,7 +19,7 @@ interface SchemaOption {
 export interface PostgresOptions extends SchemaOption {
   /** A URL as `psql` reads it: `postgres://user:password@host:5432/database`. It may list several hosts. */
   readonly url: string
-  /** The URLs of the replicas. They serve no calls, but after a failover the promoted one is found among them. */
+  /** The URLs of the standby servers. They are used only to find the new primary after a failover, never for reads. */
   readonly replicas?: readonly string[]
   readonly pool?: undefined
 }

@@ -65,7 +65,7 @@ import { errorOf, Writes } from './writes.ts'
 const CLOSE_MS = 2_000
 const CLEAN_UP_MS = 1_000
 
-/** Implements the key-value port on PostgreSQL. */
+/** Implements `KeyValueStore` on PostgreSQL. */
 export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
   /** The store's guarantees. Their `durability` is updated from the server's settings after its first response. */
   readonly guarantees: Guarantees
@@ -166,8 +166,8 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     options: CallOptions & { readonly tx: SqlTransaction },
   ): Promise<boolean> {
     for (const commit of [...staged.commits, ...(staged.fence === undefined ? [] : [staged.fence])]) {
-      // Reject leases. A staged commit is applied later, so its lease could have ended by then, with no caller left to
-      // notify.
+      // A staged commit must not use a lease. It is applied only after the application's SQL transaction commits. If
+      // the lease had ended by then, there would be no caller to report the failure to.
       validateTransaction(commit, () => refuseArgument('a staged commit has a lease', 'use `commit`'))
     }
     validateCallOptions(options)
@@ -211,7 +211,10 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     )
   }
 
-  /** A generator, so that the arguments are validated when the first row is requested, as in all engines. */
+  /**
+   * Reads a key range. It is a generator so that invalid arguments throw on the first iteration, not at the call, as in
+   * the other engines.
+   */
   async *#range(range: KeyRange, options?: RangeOptions): AsyncGenerator<StoredRow, void, undefined> {
     validateRange(range, options)
     const tx = txOf(options)

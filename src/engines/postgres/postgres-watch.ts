@@ -86,8 +86,8 @@ export class PostgresWatch implements Watch {
   }
 
   /**
-   * Moves the watch's cursor forward to the position up to which the feed has been read. This is done only while the
-   * watch waits for changes: it then has no undelivered changes before that position, so the consumer misses nothing.
+   * Advances an idle watch's cursor to the latest position read from the change feed. This is safe only while the watch
+   * is waiting for changes, because it then has no undelivered changes that the cursor could skip.
    */
   #catchUp(): void {
     if (this.#reader?.waiting?.isFirst === false) this.#position = this.#reader.position

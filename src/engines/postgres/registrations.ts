@@ -17,7 +17,7 @@ const LINGER_MS = 5_000
 /** The server looks up watched ranges by a key prefix of at most this many segments. A segment ends in a zero byte. */
 const PREFIX_SEGMENTS = 2
 
-/** A range with watches, which share one registration on the server. */
+/** A watched key range. All watches of the same range share one registration for notifications on the server. */
 export interface WatchedRange {
   readonly id: number
   readonly range: KeyRange

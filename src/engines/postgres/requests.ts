@@ -10,7 +10,10 @@ export const base64 = (bytes: Uint8Array): string =>
 export const encodeComparisons = (comparisons: readonly Comparison[]): unknown[] =>
   comparisons.map(({ key, version }) => [base64(key), version])
 
-/** Encodes a commit for the schema's functions. If one of its leases is lost, throws the reason of that lease's signal. */
+/**
+ * Encodes a commit as JSON for Dure's SQL functions. If the commit uses a lease that has been lost, throws that lease's
+ * abort reason.
+ */
 export function encodeRequest({
   comparisons = [],
   ranges = [],

@@ -4,11 +4,11 @@ import type { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 
 /**
- * A placeholder parameter for the id of the transaction in which a statement expects to run. If the statement was
- * queued behind another, the placeholder is replaced by the transaction id that the other returned; otherwise by null.
+ * A placeholder for a statement parameter: the id of the transaction that the statement must run in. It is replaced by
+ * the id that the preceding queued statement returned, or by null if there was none.
  *
- * The application's ROLLBACK can overtake a queued statement, which would then be autocommitted. So a statement that
- * writes compares the expected id with its current transaction id, and does nothing if they differ.
+ * The application's ROLLBACK can overtake a queued statement, which would then be autocommitted. To prevent that, a
+ * writing statement does nothing if its current transaction id differs from this one.
  */
 const EXPECTED_XID = Symbol('expected transaction id')
 

@@ -14,8 +14,7 @@ export const SHORT_RANGE_ROWS_MAX = 256
  */
 const CONCURRENCY = 4
 /**
- * The assumed size of a row when filling a batch of range reads up to its byte limit. It caps a batch at about 12,000
- * rows.
+ * The estimated size of a row. Batches are limited in bytes, so this caps a batch of range reads at about 12,000 rows.
  */
 const ROW_BYTES = 256
 
@@ -24,7 +23,8 @@ export interface ShortRange extends KeyRange {
   readonly reverse: boolean
   readonly valueBytesMax: number
   /**
-   * Whether the read must first apply writes to the range that SQL transactions have committed to the table `staged`.
+   * Whether the read is strongly consistent. If so, any committed writes to the range that still wait in the table
+   * `staged` are applied first.
    */
   readonly isStrong: boolean
 }
@@ -32,7 +32,8 @@ export interface ShortRange extends KeyRange {
 interface Page {
   readonly rows: StoredRow[]
   /**
-   * True if the range was not read, because the table `staged` has a committed write to it that must be applied first.
+   * True if the read was skipped because a committed write to the range still waits in the table `staged`. That write
+   * must be applied first.
    */
   isStaged: boolean
 }

@@ -8,7 +8,7 @@ import { callInTransaction } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
 /**
- * The delay between polls that check whether the application's SQL transactions have ended. It grows until another
+ * The backoff between polls that check whether the application's SQL transactions have ended. It resets whenever a
  * transaction stages a write.
  */
 const POLL_BACKOFF: Backoff = { firstMs: 10, maxMs: 25, factor: 1.05 }
@@ -45,8 +45,8 @@ export class Staging {
   }
 
   /**
-   * Inserts the commits into the table `staged`, in the application's transaction. Returns false, and inserts nothing,
-   * if a comparison of `fence` (the condition that must still hold at COMMIT) already fails.
+   * Inserts the commits into the table `staged`, inside the application's transaction. `fence` is a precondition that
+   * must still hold at COMMIT. If it already fails now, this inserts nothing and returns false.
    */
   async stage(call: Call, { commits, fence }: StagedCommits, tx: SqlTransaction): Promise<boolean> {
     const requests = commits.filter(({ operations }) => operations.length > 0).map(encodeRequest)

@@ -38,8 +38,9 @@ type Submitted = { readonly failures?: readonly string[] } & (
 
 const DRAINING = 'the store was still applying a large backlog of writes from committed SQL transactions'
 /**
- * How long one statement waits for the store's write lock. The wait grows with each failed attempt. The first is short,
- * so that queued calls soon learn which session holds the lock.
+ * How long one statement waits for the store's write lock, growing with each failed attempt. A wait that times out
+ * reports which session holds the lock. The first wait is short, so that calls can name that session in their timeout
+ * errors.
  */
 const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
 /**
@@ -134,9 +135,9 @@ export class Writes {
     const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
-    // The server normally records each batch's number to deduplicate retries, but skips that write if a batch has only
-    // claims and they find no rows. Force the write if the number is needed to reject a delayed duplicate of this batch
-    // or an earlier one.
+    // The server records each batch's number so that it can reject duplicates and older batches. It can skip that write
+    // when a batch has only claims that find no rows. Allow the skip only if no earlier, unconfirmed batch could still
+    // arrive.
     const mustRecord = this.#mayHaveStrayBatch || sent.some(({ isClaim }) => !isClaim)
     if (sent.length > 0) this.#mayHaveStrayBatch = true
     const number = ++this.#batchNumber
@@ -167,9 +168,9 @@ export class Writes {
         continue
       }
       call.problem = blockedBy(result.holder)
-      // The lock wait timed out. If no earlier attempt can have been applied, put the requests back in the queue.
-      // Otherwise keep resending the batch under the same number, which is the only way to learn whether it was
-      // applied.
+      // The lock wait timed out. If the batch has definitely not been applied, put its requests back in the queue. If
+      // an earlier attempt's response was lost, keep resending the batch under the same number, which is the only way
+      // to learn its outcome.
       if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
     }
   }

@@ -17,7 +17,10 @@ export function nodeRequestParts(
   return { method: request.method ?? 'GET', headers, signal: disconnected.signal }
 }
 
-/** Yields the body of an Express request: its stream, or else the bytes that a body parser has consumed. */
+/**
+ * Yields the body of an Express request. If a body parser has already consumed the stream, the bytes are rebuilt from
+ * `rawBody` or `body`.
+ */
 export async function* expressBody(
   request: IncomingMessage & { readonly body?: unknown; readonly rawBody?: unknown },
 ): AsyncGenerator<Uint8Array> {
@@ -39,9 +42,9 @@ export async function* expressBody(
 }
 
 /**
- * The size from which JavaScript writes numbers with an exponent. Parsed numbers between `Number.MAX_SAFE_INTEGER` and
- * this limit are rejected, because they may be identifiers that the body parser has rounded. Larger numbers are
- * accepted, because no client sends them as identifiers.
+ * JavaScript prints numbers of this magnitude or more in exponent notation. A number between `Number.MAX_SAFE_INTEGER`
+ * and this limit is rejected, because it may be an ID that the body parser has rounded. Larger numbers are assumed not
+ * to be IDs.
  */
 const INTEGER_NOTATION_MAX = 1e21
 

@@ -30,8 +30,8 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   '+topic': (name, access) => ['+group', '+published'].map((space) => rowsOf(space, name, access)),
   '+outbox': (name, access) => [
     rowsOf('+topic', `+${name}`, access),
-    // Only a role for all outboxes may join the election of the outbox relay, because the elected process publishes all
-    // topics.
+    // Only the wildcard role (`+outbox/*`) may run for election as the outbox relay, because the elected relay
+    // publishes the events of every topic.
     ...(name === '*' ? [rowsOf('+election', RELAY_ELECTION, access)] : []),
   ],
   // Each version of a saga has an internal queue, such as `+trip:1`.
@@ -48,8 +48,8 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   ],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
-  // The role for a sharded database also covers the status rows of all databases. Each shard is itself a replicated
-  // database, whose status row is named after the shard's address and not after `name`.
+  // A role for a sharded database needs the status rows of its shards. Those rows are keyed by each shard's address
+  // rather than by `name`, so the role covers the status rows of all databases.
   '+shards': (name, access) => [
     rowsOf('+lock', `databases/${name}`, access),
     rowsOf('+database', '*', access),

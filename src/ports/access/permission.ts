@@ -15,11 +15,11 @@ export interface Permission {
   readonly from: Uint8Array
   readonly to: Uint8Array
   readonly access: Access
-  /** Restricts the permission to the keyspaces in that range whose names match. */
+  /** If set, the permission applies only to keys whose keyspace name matches this pattern. */
   readonly keyspaces?: RegExp
 }
 
-/** Whether the permission covers the key `from`, or the range from it up to `to` (exclusive). */
+/** Whether the permission grants `access` to the range [from, to), or to the single key `from` if `to` is omitted. */
 export function allows(permission: Permission, access: Access, from: Uint8Array, to?: Uint8Array): boolean {
   const isInside =
     INCLUDED[permission.access].includes(access) &&

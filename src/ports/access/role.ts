@@ -78,8 +78,8 @@ const ROLES =
 
 const aliases: Readonly<Record<string, readonly string[]>> = {
   reserver: ['writer:+saga/dure-reserve'],
-  // A service that takes part in reservations also needs `reserver`, because it finishes the reservations of processes
-  // that died.
+  // The `participant` role includes `reserver`, because a participating service also completes reservations left
+  // unfinished by crashed processes.
   participant: ['reserver', 'writer:dure-holds/*'],
 }
 
@@ -133,8 +133,8 @@ function keysOf(keys: string, access: Access): readonly Permission[] | undefined
 }
 
 /**
- * Whether the keyspace holds system rows that a role's key pattern may not name, because those rows control what other
- * users may do and where their data goes.
+ * Whether this is a system keyspace that no role's key pattern may grant access to. These keyspaces control other
+ * users' permissions and where their data is stored.
  */
 const isReserved = (space: string): boolean => RESERVED.includes(space)
 const RESERVED = [

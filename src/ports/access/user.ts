@@ -5,7 +5,7 @@ import { roleOf } from './role.ts'
 /** A user's quotas, enforced separately by each node. An omitted quota is unlimited. */
 export interface UserLimits {
   readonly requestsPerSecond?: number | undefined
-  /** Counts the bytes of keys and values, both sent and received. */
+  /** The bandwidth limit. It counts the bytes of keys and values, both sent and received. */
   readonly bytesPerSecond?: number | undefined
   /** Maximum number of concurrently open watches. */
   readonly watches?: number | undefined

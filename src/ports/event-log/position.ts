@@ -12,8 +12,8 @@ export function positionFromText(text: string): LogPosition {
 }
 
 /**
- * Combines two log positions partition by partition, using `pick`. A position from before a partition was added counts
- * as offset 0 in that partition.
+ * Combines two log positions by applying `pick` to each partition's pair of offsets. If one position lacks a partition
+ * that was added later, its offset there counts as 0.
  */
 function combine(left: LogPosition, right: LogPosition, pick: (...offsets: number[]) => number): LogPosition {
   const [longer, shorter] = left.length < right.length ? [right, left] : [left, right]

@@ -29,7 +29,7 @@ const RESERVED = 0x2b
 export class IndexKeys {
   /** `KEYSPACE\0`, the prefix of the keyspace's own rows. */
   readonly keyspacePrefix: Uint8Array
-  /** `+index\0KEYSPACE\0`, the prefix of all the keys below. */
+  /** `+index\0KEYSPACE\0`, the common prefix of all this keyspace's index rows. */
   readonly prefix: Uint8Array
   readonly definitions: Uint8Array
   readonly entryPrefix: Uint8Array

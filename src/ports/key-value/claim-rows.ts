@@ -16,16 +16,16 @@ const ROWS_MAX = limits.commitOperationsMax / 2 - 1
 /** Lower bound on the page size, so that a run of skipped rows does not cost one request per row. */
 const PAGE_ROWS_MIN = 16
 /**
- * The maximum backoff of a claim that lost its rows to a competing claim, as a multiple of the failed attempt's
- * duration. That leaves time for about a dozen competitors, whatever the store's latency. The backoff does not grow
- * with further conflicts, because that would favour the newest claims.
+ * The maximum backoff after another client has claimed the same rows first, as a multiple of the failed attempt's
+ * duration. That leaves time for about a dozen competing clients, whatever the store's latency. The backoff does not
+ * grow with further conflicts, because clients that have waited longest would then lose to newcomers.
  */
 const BACKOFF_ATTEMPTS = 32
 const BACKOFF_MS_MAX = 500
 /**
- * The number of times that a claim may lose all its rows to competing claims before it starts to read `READ_AHEAD`
- * times as many rows as it needs. The spare rows prevent starvation: after the next conflict, this claim can commit
- * them at once, while its competitors must read again.
+ * After this many attempts in which other clients took all its rows, a claim reads `READ_AHEAD` times as many rows as
+ * it needs. This prevents starvation: after the next conflict it can claim the spare rows immediately, while its
+ * competitors must read again.
  */
 const LOSSES_BEFORE_READ_AHEAD = 2
 const READ_AHEAD = 4
@@ -57,9 +57,10 @@ export function claimRows(
 }
 
 /**
- * Emulates `claim`: reads the rows, and moves them in a commit that compares their versions. After a conflict it commits
- * the rows that are left; if there are none, it backs off and reads again. A conflict means that another writer has
- * succeeded, so concurrent claims cannot livelock.
+ * Emulates `KeyValueStore.claim` with optimistic concurrency: reads candidate rows, then moves them to their new keys
+ * in a commit that checks their versions. After a conflict it retries with the candidates that are still unclaimed; if
+ * there are none, it backs off and reads again. Every conflict means that another writer succeeded, so concurrent
+ * claims cannot livelock.
  *
  * Without a `runtime` it retries without a pause, and `timeoutMs` applies to each request instead of the whole call.
  */
@@ -168,7 +169,10 @@ async function claimNothing(store: Store, request: ClaimRequest, options: CallOp
   }
 }
 
-/** Moves the first candidates that no other client has taken. Returns undefined if the sources must be read again. */
+/**
+ * Claims candidate rows by moving them to their new keys, skipping any that another client has taken. Returns undefined
+ * if the caller must read new candidates.
+ */
 async function move(
   store: Store,
   request: ClaimRequest,

@@ -7,7 +7,7 @@ import { claimDirectory } from './claim-directory.ts'
 import { decodeIdentity, encodeIdentity, IDENTITY_FORMAT } from './identity.ts'
 
 const expected = { clusterId: 'seoul', nodeId: nodeId(3) }
-/** Format 1, which predates leases, TTLs, the change feed and members. */
+/** An identity file in format 1, which predates leases, TTLs, the change feed and membership. */
 const formerIdentity = utf8('dure data directory, format 1\n{"clusterId":"seoul","nodeId":3}\nab421721\n')
 const valid = { kind: 'valid' as const, identity: expected, format: IDENTITY_FORMAT }
 const claim = {

@@ -1,6 +1,7 @@
-// A directory belongs to a single process, to one node, or to a local cluster that `dure up` runs. It must never serve as two of these.
+// A data directory has exactly one kind of owner: an application that embeds Dure in a single process, one cluster
+// node, or a local cluster run by `dure up`. These helpers tell the kinds apart.
 
-/** The prefix of the cluster ID of a single process's directory. */
+/** The cluster ID prefix that marks a data directory as belonging to an embedded, single-process store. */
 export const EMBEDDED = 'embedded'
 
 export const isSingleProcessDirectory = (clusterId: string): boolean => clusterId.split('-')[0] === EMBEDDED

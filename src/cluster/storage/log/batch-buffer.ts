@@ -5,8 +5,8 @@ import { SECTOR_BYTES } from './segment.ts'
 export const BODY_AT = SECTOR_BYTES + BATCH_HEADER_BYTES
 
 /**
- * The bytes of one batch while it is filled and written, in their on-disk layout, so that one write suffices. The
- * buffer grows and is reused; the log alternates between two.
+ * Holds one batch of log records in its on-disk layout, so that a single write can store it. The buffer grows and is
+ * reused. The log has two, and fills one while the other is being written.
  */
 export class BatchBuffer {
   #bytes: Uint8Array

@@ -158,8 +158,8 @@ export class LiveRecords {
   }
 
   /**
-   * Merges a run of consecutive entries with the previous run if both are in the same segment, to keep their number
-   * small.
+   * Merges a run of consecutive entries into the previous run if both are in the same segment, so that there are few
+   * runs to track.
    */
   #join(records: GroupRecords, run: Run): void {
     const at = records.runs.indexOf(run)

@@ -83,7 +83,7 @@ test('whatever happens, recovery finds all that was acknowledged, and nothing bu
       const segmentBytes = seed % 2 === 0 ? 8192 : 4096
       const opened = await openTestLog(disk, { segmentBytes })
       expect(show(plain(opened)), `seed ${seed}, life ${life}`).toBe(show(state))
-      /** The states that a crash may leave: the last acknowledged one and all later ones. */
+      /** The model's state after each append. Recovery must yield the last acknowledged state or a later one. */
       const history = [state]
       let acknowledged = 0
       const steps = random.integer(1, 60)

@@ -2,7 +2,10 @@ import type { GroupId, LogIndex, Term } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 
-/** One change to one group's part of the log; same meaning as Raft's `persist` and `compacted` effects. */
+/**
+ * A change to one Raft group's part of the shared log. The fields mirror the Raft core's `persist` and `compacted`
+ * effects.
+ */
 export interface LogRecord {
   readonly group: GroupId
   readonly hardState?: HardState | undefined

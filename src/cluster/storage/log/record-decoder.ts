@@ -20,7 +20,10 @@ import {
   REWRITTEN,
 } from './record-encoder.ts'
 
-/** Receives the records of a batch in order, with one call for each part. */
+/**
+ * Receives the decoded records of a batch in order. A record with several parts, such as a hard state and entries,
+ * causes one call per part.
+ */
 export interface RecordVisitor {
   hardState(group: GroupId, hardState: HardState): void
   reset(group: GroupId, index: LogIndex, term: Term): void

@@ -31,7 +31,7 @@ export const NEW_TERM = 4
 /** The stored codes of the entry kinds. They must never change. */
 const kindNumbers: Readonly<Record<EntryKind, number>> = { command: 0, membership: 1, 'no-op': 2 }
 
-/** The maximum size of a varint. A record's flags and fields, without entries, fit in ten times this. */
+/** The maximum size of a varint. Ten times this size is enough for a record without its entries. */
 const INTEGER_BYTES_MAX = 8
 const FIELDS_BYTES_MAX = 10 * INTEGER_BYTES_MAX
 const ENTRY_HEAD_BYTES_MAX = 1 + 2 * INTEGER_BYTES_MAX

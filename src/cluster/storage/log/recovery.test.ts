@@ -8,7 +8,7 @@ const SEGMENT = 8192
 const path = (sequence: number): string => `log/${segmentName(sequence)}`
 const open = (disk: MemoryDisk) => openTestLog(disk, { segmentBytes: SEGMENT })
 
-/** A log of `count` batches, one entry each, two sectors each, over as many segments as they need. */
+/** Writes a log of `count` batches, then simulates a power loss. Each batch has one entry and fills two sectors. */
 async function write(disk: MemoryDisk, count: number): Promise<void> {
   const { append } = await open(disk)
   for (let i = 1; i <= count; i++)
@@ -235,7 +235,7 @@ describe('recovery', () => {
     disk.losePower()
     expect(used(disk)).toEqual([1, 2])
     const { append } = await open(disk)
-    // Segment 1 holds no live entry, but only it records the group's state.
+    // Segment 1 has no entry that is still needed, but it is the only segment that records the group's Raft state.
     for (let i = 5; i <= 7; i++)
       await append({ group: group(1), entries: [entry(i, 7, new Uint8Array(2_000))] })
     await disk.idle()

@@ -49,7 +49,7 @@ import {
  */
 export interface RecoveredLog {
   readonly groups: readonly ReplayedGroup[]
-  /** Sequences and sizes of the used segments, oldest first. */
+  /** The sequence number and size of each segment in use, oldest first. */
   readonly segments: readonly { readonly sequence: number; readonly sizeBytes: number }[]
   /** The segment to continue appending to; undefined for a new log. */
   readonly active:
@@ -82,7 +82,7 @@ class Recovery {
   /** Files to remove at the end, if recovery succeeds. */
   readonly #unused: string[] = []
   #nextBatch = 1
-  /** The sequence number of the first segment in the unbroken series of segments that has been replayed. */
+  /** The sequence number of the segment where the replay began, or where it last restarted after a gap. */
   #playedFrom = 1
   /** The end offset of the batches in the second-to-last segment. */
   #endBefore = SECTOR_BYTES
@@ -205,7 +205,7 @@ class Recovery {
     })
   }
 
-  /** Replays batches while they are consecutive, and returns their end offset. */
+  /** Replays a segment's batches up to the first invalid one, and returns the offset where the valid batches end. */
   #playSegment(path: string, header: SegmentHeader, bytes: Uint8Array): number {
     const view = viewOf(bytes)
     let at = SECTOR_BYTES

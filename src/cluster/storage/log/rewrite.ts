@@ -12,8 +12,8 @@ const PIECE_BYTES = 512 << 10
 export type NeededEntries = Map<GroupId, Map<number, Entry>>
 
 /**
- * Reads the live entries of an old segment in pieces, so that other work is not blocked. `done` receives them by group
- * and index.
+ * Reads the still-needed entries of an old segment, a piece at a time so that other work is not blocked. `done`
+ * receives the entries, keyed by Raft group and log index.
  */
 export function readNeededEntries(
   disk: Disk,

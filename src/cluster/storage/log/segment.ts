@@ -25,9 +25,9 @@ export interface LogOwner {
 /** The first sector of a segment; written together with its first batch. */
 export interface SegmentHeader {
   readonly owner: LogOwner
-  /** Position among the segments of this log, from 1; also its file name. */
+  /** The segment's sequence number in the log, starting at 1. The file is named after it. */
   readonly sequence: number
-  /** The sequence of the first batch: one more than the last batch of the segment before. */
+  /** The sequence number of the segment's first batch. Batch numbers continue from the previous segment. */
   readonly firstBatch: number
   /**
    * A random number that every batch header in this segment repeats, so that recovery cannot mistake bytes in a
@@ -52,7 +52,7 @@ export function segmentName(sequence: number): string {
   return `${sequence.toString().padStart(16, '0')}.log`
 }
 
-/** The sequence in a file name; undefined if the file is not a segment. */
+/** Parses the sequence number from a segment's file name. Returns undefined for any other file. */
 export function segmentSequence(name: string): number | undefined {
   return /^\d{16}\.log$/.test(name) ? Number(name.slice(0, 16)) : undefined
 }
@@ -66,7 +66,7 @@ export function getSafeInteger(view: DataView, at: number): number {
   return view.getUint32(at) * 2 ** 32 + view.getUint32(at + 4)
 }
 
-/** Fills the first sector of `bytes`. */
+/** Writes the segment header into the first sector of `bytes`. */
 export function writeSegmentHeader(bytes: Uint8Array, view: DataView, header: SegmentHeader): void {
   bytes.fill(0, 0, SECTOR_BYTES)
   bytes.set(MAGIC)

@@ -42,7 +42,10 @@ const REWRITE_BYTES_MAX = 256 << 10
 /** The log may grow to twice its live data plus this many segments before old segments are rewritten. */
 const SLACK_SEGMENTS = 4
 
-/** See `Log` and DESIGN.md. Appends fill one buffer while the other is written; one write is in flight at a time. */
+/**
+ * The write-ahead log, stored as a series of segment files (see `Log` and DESIGN.md). Appends fill one of two buffers
+ * while the other is being written, so only one write is in flight at a time.
+ */
 export class SegmentedLog implements Log {
   readonly #options: SegmentedLogOptions
   readonly #live = new LiveRecords()
@@ -253,8 +256,8 @@ export class SegmentedLog implements Log {
   }
 
   /**
-   * Rewrites the live entries of the oldest segment at the end of the log. Otherwise one idle group would pin every
-   * later segment.
+   * Copies the still-needed entries of the oldest segment to the end of the log, so that the segment can be deleted.
+   * Segments are deleted oldest first, so one idle Raft group would otherwise keep all later segments on disk.
    */
   #rewriteOldest(): void {
     if (this.#isRewriting || this.#failed || this.#closed !== undefined) return

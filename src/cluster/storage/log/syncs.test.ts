@@ -26,7 +26,10 @@ async function isWhole(disk: MemoryDisk, last: number): Promise<boolean> {
   }
 }
 
-/** Runs a scenario unchanged, and then without the syncs that `forgets` selects. */
+/**
+ * Checks that the syncs selected by `forgets` are necessary: the scenario must keep its data with them, and lose data
+ * when they are skipped.
+ */
 async function expectNeeded(
   scenario: (disk: MemoryDisk, forget: () => void) => Promise<boolean>,
   forgets: (sync: SyncRequest) => boolean,
@@ -272,7 +275,8 @@ test('one idle group and a dead follower do not make the log grow without bound'
     const appends: Promise<void>[] = []
     for (let id = 2; id < 64; id++) {
       const index = ++last[id]!
-      // Group 2 keeps all its entries, as if a follower were down. The others keep four.
+      // Group 2 stops at 100 entries and never compacts them, as if a follower were down. The other groups keep only
+      // their latest five.
       if (id === 2 && index > 100) continue
       const compacted = id > 2 && index > 5 ? place(index - 5) : undefined
       appends.push(append({ group: group(id), compacted, entries: entries(index, index, 1, SIZE) }))

@@ -37,7 +37,9 @@ export class BackupReader {
   readonly #source: string
   readonly #digest: Digest
   #pending: Uint8Array = new Uint8Array(0)
-  /** Input buffers that follow `#pending`. They are concatenated only once the whole current record has arrived. */
+  /**
+   * Input received after the bytes in `#pending`. These buffers are concatenated only once a whole record has arrived.
+   */
   #received: Uint8Array[] = []
   #partBytes = 0
   #wantedBytes = PREAMBLE_BYTES
@@ -61,7 +63,10 @@ export class BackupReader {
     return this.#header
   }
 
-  /** Returns the chunks of rows that these bytes complete. The rows are views of `bytes` or of earlier input. */
+  /**
+   * Consumes the next bytes of the backup, and returns every chunk of rows that is now complete. The rows share memory
+   * with `bytes` or with earlier input.
+   */
   push(bytes: Uint8Array): Row[][] {
     this.#received.push(bytes)
     this.#partBytes += bytes.length
@@ -79,8 +84,8 @@ export class BackupReader {
   /** Ends the input. Throws unless the backup was complete. */
   end(): { readonly header: BackupHeader; readonly trailer: BackupTrailer } {
     this.#gather()
-    // If the file's magic bytes were never checked because the input is too short, check them now, so that other files
-    // are reported as not being a backup.
+    // A very short input has not had its magic bytes checked yet. Check them now, so that an unrelated file is reported
+    // as "not a backup" rather than as a truncated backup.
     if (this.#offset === 0) this.#takePreamble()
     if (this.#header !== undefined && this.#trailer !== undefined && this.#pending.length === 0) {
       return { header: this.#header, trailer: this.#trailer }
@@ -118,7 +123,10 @@ export class BackupReader {
     return true
   }
 
-  /** The rows of the next record; none for a header or trailer. Undefined if the record is incomplete. */
+  /**
+   * Parses the next record and returns its rows, or an empty array for a header or trailer. Returns undefined if the
+   * record has not fully arrived.
+   */
   #takeRecord(): Row[] | undefined {
     this.#wantedBytes = RECORD_HEADER_BYTES
     if (this.#pending.length === 0) return undefined

@@ -7,7 +7,10 @@ import { decodeChunk, encodeChunk } from './chunk-codec.ts'
 const PARTITION = 0xff
 const PREFIX_BYTES = 5
 
-/** Prefixes a partition's rows for a backup, so that they sort after those of the system group, by partition ID. */
+/**
+ * Adds a partition prefix to each row key in a chunk. In the backup, the system group's rows then sort first, followed
+ * by the partitions in ID order.
+ */
 export function chunkOfPartition(id: GroupId, chunk: Uint8Array): Uint8Array {
   const prefix = new Uint8Array(PREFIX_BYTES)
   prefix[0] = PARTITION

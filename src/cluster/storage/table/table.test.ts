@@ -23,10 +23,10 @@ const membership: Membership = {
 
 const at = (index: number): TablePosition => ({ index: logIndex(index), term: term(1), membership })
 
-/** One machine, whose tables can crash without a flush and restart. */
+/** A test machine that holds tables. It can be crashed without a flush, and then restarted. */
 interface Machine {
   start(): Promise<TableStore>
-  /** Loses what was not flushed. */
+  /** Simulates a crash, which loses all unflushed rows. */
   crash(): Promise<void>
   destroy(): Promise<void>
 }

@@ -32,7 +32,10 @@ export interface Table {
   /** Bytes of committed rows that are not yet durable: what a flush would write. */
   readonly unflushedBytes: number
 
-  /** The current value, or at least its first `bytesMax` bytes; undefined if absent. The bytes must not be modified. */
+  /**
+   * Returns the key's current value, or undefined if it has none. If `bytesMax` is given, the table is allowed to
+   * truncate the value to that length. The caller must not modify the returned bytes.
+   */
   get(key: Uint8Array, bytesMax?: number): Uint8Array | undefined
   /**
    * The rows in [from, to), ascending or descending. An undefined `to` means no upper bound. The iterator is valid
@@ -81,7 +84,9 @@ export interface TableSnapshot {
 }
 
 export interface SnapshotReceiver {
-  /** Writes chunks in order from 0. They also complete in that order. */
+  /**
+   * Stores one snapshot chunk. Chunks must be written in order, starting at 0, and the writes complete in that order.
+   */
   write(chunk: number, bytes: Uint8Array, done: (error: Error | undefined) => void): void
   /** Puts and removes rows in the received snapshot, in any key order. Their bytes must not be modified afterwards. */
   change(changes: readonly RowChange[], done: (error: Error | undefined) => void): void

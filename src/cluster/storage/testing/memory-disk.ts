@@ -60,7 +60,7 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  /** Kills the process but not the machine, so nothing is lost yet. */
+  /** Simulates a process crash while the machine keeps running, so unsynced data is not lost. */
   killProcess(): void {
     this.#epoch++
     this.#forgetWaiting()

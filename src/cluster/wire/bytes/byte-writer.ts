@@ -3,7 +3,10 @@ import { assert } from '../../../foundation/assert.ts'
 const encoder = new TextEncoder()
 /** Below this length, a loop is faster than `set`. */
 const LOOP_BYTES_MAX = 24
-/** Slabs start at the requested size and double up to this limit, so an idle connection uses little memory. */
+/**
+ * The limit to which the writer's buffers (slabs) grow by doubling. They start small, so that an idle connection uses
+ * little memory.
+ */
 const SLAB_BYTES_MAX = 64 << 10
 
 /**

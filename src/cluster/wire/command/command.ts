@@ -51,7 +51,9 @@ export interface CommitCommand extends Timed {
   readonly session: SessionId
   /** Grows by one for each new request of the session; 0 without a session. */
   readonly sequence: number
-  /** The client has received the responses for all lower sequence numbers, so they may be discarded. */
+  /**
+   * The lowest sequence number whose response the client may still need. Stored responses below it can be discarded.
+   */
   readonly lowWater: number
   /** Deduplicates the commit without a session (HTTP's `Idempotency-Key`). Empty for none. */
   readonly idempotencyKey: string
@@ -62,8 +64,9 @@ export interface CommitCommand extends Timed {
 }
 
 /**
- * A range comparison. It holds if the range has `rowCount` rows and their newest version is `newest`.
- * Versions only increase, so this means that the range has exactly the rows that were read.
+ * A commit's precondition that a key range is unchanged since it was read: it still has `rowCount` rows, and the
+ * highest version among them is still `newest`. Any put would raise that version, and deletes alone would lower the
+ * count.
  */
 export interface CommandRange {
   readonly from: Uint8Array
@@ -87,9 +90,7 @@ export interface ClaimCommand extends Timed {
   readonly skipMarker: Uint8Array | undefined
 }
 
-/**
- * The result of one selection (a set of key ranges to take rows from) in a claim command, without the rows themselves.
- */
+/** How many rows a claim command took from one selection (a set of key ranges), and whether more may remain. */
 export interface SelectedCount {
   readonly rowCount: number
   readonly mayHaveMore: boolean
@@ -138,7 +139,7 @@ export interface RaiseProtocolCommand extends Timed {
  */
 export interface CompareReplicasCommand extends Timed {
   readonly kind: 'compare-copies'
-  /** The table key at which the checksum starts. It covers rows up to `bytesMax`. */
+  /** The table key at which the checksum starts. It covers about `bytesMax` bytes of rows from there. */
   readonly from: Uint8Array
   readonly bytesMax: number
 }
@@ -151,14 +152,14 @@ export interface EndSessionCommand extends Timed {
 
 export type CommandOperation = RowOperation | AppendOperation
 
-/** An operation whose key is known before it is applied. */
+/** A put or delete. Unlike an append, it carries its complete key. */
 export type RowOperation =
   | ({ readonly kind: 'put' } & CommandValue)
   | { readonly kind: 'delete'; readonly key: Uint8Array }
 
 /**
- * A put whose key is determined when it is applied: `key`, followed by the last of the next `count` sequence
- * numbers.
+ * A put under an auto-incremented key. Applying it reserves `count` sequence numbers, and stores the value under `key`
+ * plus the last reserved number.
  */
 export interface AppendOperation extends CommandValue {
   readonly kind: 'append'
@@ -174,8 +175,8 @@ interface CommandValue {
 }
 
 /**
- * The result of applying a command. Sessions store results for retries, so results contain no row values. The exception
- * is `claimed`, which is never stored.
+ * The result of applying a command. Client sessions store results in order to answer retries, so results omit row
+ * values. Only `claimed` has row values, and it is stored as `claim-applied` instead.
  */
 export type CommandResult =
   | { readonly kind: 'session-opened'; readonly session: SessionId }
@@ -191,8 +192,8 @@ export type CommandResult =
     }
   | { readonly kind: 'claimed'; readonly version: Version; readonly selected: readonly Selected[] }
   /**
-   * The result of a claim command without the claimed rows, as a session stores it. A retry normally gets `claimed`,
-   * with the rows read from the change feed. It gets this only if the feed has dropped them.
+   * A claim's result as the client session stores it, without the claimed rows. A retry normally gets `claimed`,
+   * rebuilt from the change feed. It gets `claim-applied` only if the feed no longer has those rows.
    */
   | { readonly kind: 'claim-applied'; readonly version: Version; readonly counts: readonly SelectedCount[] }
   | { readonly kind: 'comparison-failed'; readonly found: readonly Version[] }
@@ -216,8 +217,8 @@ export type CommandResult =
   /** A cross-partition transaction holds the key. Nothing was changed. Only partitions return this. */
   | { readonly kind: 'key-held'; readonly key: Uint8Array }
   /**
-   * The key belongs to another replication group, which the keyspace's partition map names. Nothing was changed. Also
-   * returned for a claim command that the client must emulate with a range read and a commit.
+   * The command was sent to the wrong Raft group for its key; the keyspace's partition map has the right one. Nothing
+   * was changed. This result also tells a client to emulate a claim command with a range read and a commit.
    */
   | { readonly kind: 'elsewhere'; readonly message: string }
   /**

@@ -25,7 +25,7 @@ export function writeOperations(writer: ByteWriter, operations: readonly Command
     }
     const { kind, key, value, ttlMs, lease } = operation
     assert(ttlMs === undefined || lease === undefined, 'a value has a time to live or a lease, not both')
-    // Puts and appends each have a kind for a TTL and a kind for a lease.
+    // The kind byte also records whether the operation has a TTL, a lease or neither.
     if (ttlMs !== undefined) writer.byte(kind === 'put' ? PUT_WITH_TTL : APPEND_WITH_TTL)
     else if (lease !== undefined) writer.byte(kind === 'put' ? PUT_WITH_LEASE : APPEND_WITH_LEASE)
     else writer.byte(kind === 'put' ? PUT : APPEND)

@@ -37,7 +37,7 @@ import {
 } from './format.ts'
 import { readOperationKind } from './operation-codec.ts'
 
-/** Throws `invalid`, stating the limit, if a command exceeds a limit of the port. */
+/** Throws `invalid` if a command exceeds one of the key-value store's limits. The message states the limit. */
 export function validateCommand(command: Command): void {
   switch (command.kind) {
     case 'open-session':

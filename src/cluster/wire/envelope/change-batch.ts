@@ -13,7 +13,10 @@ export interface WireChange {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
   readonly version: Version
-  /** The change's 1-based number within its entry, which is also the `ordinal` of the position just after it. */
+  /**
+   * The change's number within its log entry, starting at 1. The `FeedPosition` just after the change has the same
+   * `ordinal`.
+   */
   readonly ordinal: number
 }
 
@@ -78,7 +81,10 @@ export class ChangeBatch {
     return this.#encoded
   }
 
-  /** Returns a copy with its own memory, because the changes are views of a much larger message or feed. */
+  /**
+   * Returns a copy with its own memory. The original's keys and values point into a much larger buffer, which they
+   * would keep from being garbage-collected.
+   */
   copy(): ChangeBatch {
     return decodeChangeBatch(this.encoded)
   }

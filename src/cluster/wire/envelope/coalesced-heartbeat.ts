@@ -18,8 +18,8 @@ export interface QuiescentGroup {
  */
 export type CoalescedHeartbeatEnvelope =
   /**
-   * One heartbeat for all idle (quiescent) partitions. `list` is an ID for the current set of those partitions.
-   * `quiescent` enumerates the set until the receiver has acknowledged that ID, and is empty afterwards.
+   * One heartbeat for all idle (quiescent) partitions. `list` is an ID for the current set of idle partitions. The set
+   * itself is sent in `quiescent` only until the receiver acknowledges that ID.
    */
   | {
       readonly type: 'coalesced-heartbeat'

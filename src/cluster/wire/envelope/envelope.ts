@@ -28,7 +28,7 @@ export interface RequestEnvelope {
   readonly group: GroupId
   /** The time left until the caller's deadline, at which the receiver abandons the request. */
   readonly timeoutMs: number
-  /** 1 if a follower forwarded the request, which is then not forwarded again. */
+  /** How often the request has been forwarded: 0, or 1 if a follower forwarded it. It is forwarded at most once. */
   readonly hops: number
   readonly request: Request
   /** The user on whose behalf a node forwards the request. Trusted only from members. Since protocol version 9. */
@@ -64,7 +64,8 @@ export type Consistency = 'strong' | 'eventual' | 'own'
 export interface ReadRequirements {
   readonly isCausal: boolean
   /**
-   * For read-your-writes: an upper bound on the version at which the reader's session wrote the key; 0 if it did not.
+   * For read-your-writes: a version at least as high as this client session's last write to the key, or 0 if the
+   * session has not written the key.
    */
   readonly after: number
   /** The number of replicas that must respond; 0 for the level's default. */
@@ -73,11 +74,11 @@ export interface ReadRequirements {
 
 /** The requirements of a write to a leaderless keyspace. Since protocol version 8. */
 export interface WriteRequirements {
-  /** An upper bound on the version at which this session last wrote the key. The write gets a higher version. */
+  /** The write must get a higher version than this, so that it is ordered after the session's last write to the key. */
   readonly after: number
   /**
-   * Identifies the concurrent values (siblings) that the write replaces, by their version vector dots. Undefined
-   * replaces all siblings that the node knows.
+   * The causal context, which identifies the concurrent values (siblings) that the write replaces. If it is undefined,
+   * the write replaces all siblings that the node knows.
    */
   readonly replaces: string | undefined
 }
@@ -95,8 +96,8 @@ export type Request =
       readonly requirements?: WriteRequirements
     }
   /**
-   * Reads one key. The response is `value`. For a keyspace that keeps concurrent values (siblings) it is `rows`, with
-   * their version vector dots in `next`.
+   * Reads one key, and is normally answered by `value`. A keyspace that keeps concurrent values (siblings) answers with
+   * `rows` instead, and puts their causal context in that response's `next` field.
    */
   | {
       readonly kind: 'get'
@@ -114,7 +115,7 @@ export type Request =
       /** The ID of the read snapshot that the first page's response returned; 0 on the first page, to open one. */
       readonly snapshot: number
       /**
-       * Reads in descending order; the response's `next` is then the end of the next page. Since protocol
+       * Reads in descending key order. The response's `next` is then the upper bound of the next page. Since protocol
        * version 4.
        */
       readonly reverse?: true
@@ -124,8 +125,8 @@ export type Request =
       readonly isLastPage?: true
     }
   /**
-   * Reads several keys. The response is `rows`: those that exist, in the order of the keys. Its `next` is the first key
-   * that was not read. Since protocol version 4; older nodes close the connection.
+   * Reads several keys. The `rows` response has the keys that exist, in request order. If not all keys were read, its
+   * `next` field is the first unread key. Since protocol version 4; older nodes close the connection.
    */
   | {
       readonly kind: 'get-many'
@@ -138,8 +139,8 @@ export type Request =
   /** A strong read of the current feed position. Answered by `cursor`. */
   | { readonly kind: 'cursor' }
   /**
-   * Answered by any number of `ChangesEnvelope`s and finally by an error. The first envelope is empty and is
-   * sent immediately. The request is never forwarded: the receiving node, even a follower, serves it from its
+   * Opens a watch on a key range. The node sends an empty `ChangesEnvelope` immediately, then more as keys change, and
+   * ends the watch with an error response. The request is never forwarded: even a follower serves it from its own
    * applied state.
    */
   | {
@@ -149,8 +150,8 @@ export type Request =
       readonly to: Uint8Array | undefined
       readonly after: CursorPosition
       /**
-       * The initial flow-control window: the bytes of changes that may be sent until a `WatchEnvelope` allows more.
-       * While at least half of it is free, one change of any size may be sent.
+       * The initial flow-control window: how many bytes of changes the node may send before a `WatchEnvelope` grants
+       * more. A change that does not fit is still sent if at least half of the window is free.
        */
       readonly windowBytes: number
     }
@@ -219,7 +220,7 @@ export interface ReplicaRequest {
   readonly from: Uint8Array
   /** Exclusive; undefined for no upper bound. */
   readonly to: Uint8Array | undefined
-  /** From the last row to the first, as in `range`. */
+  /** Whether to scan in descending key order. */
   readonly isReverse: boolean
   readonly limit: number
 }

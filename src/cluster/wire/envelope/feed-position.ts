@@ -9,7 +9,7 @@ export interface FeedPosition {
   readonly ordinal: number
 }
 
-/** A position from which any node can resume a watch. The port's `Cursor` is its string form. */
+/** A change feed position from which any node can resume a watch. The public `Cursor` type is its string form. */
 export interface CursorPosition extends FeedPosition {
   /**
    * Identifies the cluster whose log the index refers to: a checksum of the cluster ID. Restoring a backup changes it,

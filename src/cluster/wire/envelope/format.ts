@@ -1,7 +1,7 @@
 /**
- * A message is a format byte (1) followed by envelopes. An envelope begins with one of the kinds below; each
- * kind has a fixed layout and no length prefix. Changing a layout requires a new format. Readers recognize a
- * family of kinds by its first and last number.
+ * A message is a format byte (1) followed by envelopes. Each envelope starts with one of the kind numbers below, which
+ * determines its layout; there is no length prefix. Changing a layout requires a new format. Related kinds, such as all
+ * requests, must have consecutive numbers, because readers identify them with a range check.
  */
 export const MESSAGE_FORMAT = 1
 

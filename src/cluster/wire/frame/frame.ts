@@ -1,6 +1,9 @@
 import { checksum } from '../../../foundation/checksum.ts'
 
-/** `[u32 payload bytes][u32 checksum][payload]`, little-endian. The checksum starts from the length, so covers both. */
+/**
+ * The size of a frame header. A frame is `[u32 payload length][u32 checksum][payload]`, little-endian. The checksum is
+ * seeded with the length, so it covers both the length and the payload.
+ */
 export const HEADER_BYTES = 8
 
 /**

@@ -72,7 +72,8 @@ describe('a greeting', () => {
       fc.property(greeting, fc.nat(), (sent, cut) => {
         const bytes = encodeGreeting(sent)
         const end = cut % bytes.length
-        // Skip a cut right before the token. Older releases send no token, so those bytes are a valid greeting.
+        // Skip the case where the greeting is truncated right before its token. That is still a valid greeting, because
+        // older releases send no token.
         fc.pre(sent.kind === 'refusal' || end !== 14 + utf8(sent.clusterId).length)
         expect(decodeGreeting(bytes.subarray(0, end))).toBeInstanceOf(DureError)
       }),

@@ -16,7 +16,10 @@ export interface AdminOperation {
   readonly params: Readonly<Record<string, string>>
 }
 
-/** Only `true` and `{ user }` allow a request. `user` is the name for the audit record. */
+/**
+ * The result of the `authorize` callback. Only `true` and `{ user }` allow the request. `user` is the name to put in
+ * the audit record.
+ */
 export type AdminDecision = boolean | { readonly user: string } | null | undefined
 
 /** The audit record of an authorized request that changes data. It is produced after the request has finished. */
@@ -32,13 +35,16 @@ export interface AdminAuditRecord {
 
 export interface AdminOptions<Request> {
   /**
-   * Decides on every request, before its body is read. An error that it throws goes to the framework's error handler,
-   * and the request is not served.
+   * Decides whether a request is allowed. It is called for every request, before the body is read. If it throws, the
+   * request is not served and the error goes to the framework's error handler.
    */
   readonly authorize: (request: Request, operation: AdminOperation) => AdminDecision | Promise<AdminDecision>
   /** Refuses every change, whatever `authorize` returns (default false). */
   readonly readOnly?: boolean | undefined
-  /** Receives every change. By default, changes go to the logger of `dure`. */
+  /**
+   * Called with the audit record of each request that changes data. By default, the records go to the Dure client's
+   * logger.
+   */
   readonly onAudit?: ((record: AdminAuditRecord, request: Request) => unknown) | undefined
   /**
    * The origins that browsers see, such as `http://admin.internal:8000`. Needed only for plain HTTP behind a proxy that

@@ -1,4 +1,4 @@
-/** A request in the terms that all frameworks share. */
+/** A framework-independent view of an HTTP request to the admin console. */
 export interface AdminRequest<Native> {
   /** The framework's own request, for `authorize` and `onAudit`. */
   readonly native: Native
@@ -12,5 +12,5 @@ export interface AdminRequest<Native> {
   readonly signal: AbortSignal
 }
 
-/** Rejects only with an error that `authorize` threw. */
+/** Handles a request to the admin console. The promise rejects only if the `authorize` callback throws. */
 export type AdminHandler<Native> = (request: AdminRequest<Native>) => Promise<Response>

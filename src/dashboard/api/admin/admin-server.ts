@@ -22,7 +22,7 @@ import type { AdminHandler, AdminRequest } from './admin-request.ts'
 /** The state of one request. */
 interface Exchange<Native> {
   readonly native: Native
-  /** A stand-in for the raw HTTP request of a Dure node. The key-value routes read only its `url`. */
+  /** A stub for Node.js's `IncomingMessage`, which the key-value routes expect. They read only its `url`. */
   readonly incoming: { readonly url: string }
   thrownByAuthorize?: { readonly error: unknown }
 }
@@ -72,8 +72,8 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     const { operation, details, status, user } = change
     const who = user === undefined ? 'an unnamed user' : JSON.stringify(user)
     const message = `${WHERE}: ${who} called ${describeChange(operation, details)}: status ${status}`
-    // Workers write too often for the audit level, so their writes are logged at debug level. A write from a browser
-    // (with an `Origin` header) comes from an operator, and is always audited.
+    // Log workers' writes at debug level, because they would flood the audit log. A write with an `Origin` header comes
+    // from an operator's browser, and is always audited.
     const isRoutine =
       operation.access === 'write' && c.req.header('origin') === undefined && onAudit === undefined
     if (isRoutine) log.debug({ event: 'audit', where: WHERE, ...change }, message)

@@ -25,7 +25,9 @@ export function within(range: TimeRange, whole: TimeRange): TimeRange {
   return { from, to: from + span }
 }
 
-/** About `about` round tick values, spaced by 1, 2 or 5 times a power of ten. */
+/**
+ * Returns axis ticks at round values, spaced by 1, 2 or 5 times a power of ten. `about` is the desired number of ticks.
+ */
 export function ticks({ from, to }: TimeRange, about: number): number[] {
   const step = niceStep((to - from) / Math.max(1, about))
   const places: number[] = []

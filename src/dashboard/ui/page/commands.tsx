@@ -75,7 +75,10 @@ const CommandWords = ({ of }: { readonly of: string }) => (
   </>
 )
 
-/** Shows the terminal command of the previewed action, or that of the last action with its result. */
+/**
+ * Shows the CLI command for the button that is hovered or focused. If there is none, shows the last action's command
+ * and its result.
+ */
 export function CommandBar() {
   const commands = dashboardState.value?.commands ?? null
   const shown = previewed.value ?? last.value?.action

@@ -105,8 +105,9 @@ function KeysOf({ items, readNames }: KeysOfProps) {
 }
 
 /**
- * Returns the cluster's commit index at the time selected on the timeline, and an explanatory note for the user. The
- * index is omitted unless this keyspace's versions are indexes of the same log (`isInLog`).
+ * Returns the cluster's commit index at the time selected on the timeline, with a note for the user. Key versions are
+ * comparable to that index only if the keyspace is stored in the cluster's main Raft log (`isInLog`); otherwise the
+ * index is omitted.
  */
 function chosenIndex(isInLog: boolean): { readonly index?: number; readonly note?: string } {
   if (selectedAt.value === undefined) return {}

@@ -192,7 +192,10 @@ const described = (copies: readonly { readonly node: number; readonly said: stri
     .map(({ node, said }) => messages.value.nodes.described(node, said || messages.value.keyspaces.newest))
     .join('. ')
 
-/** Lists the partitions. Leaders come from the live state, because they change faster than the cached key counts. */
+/**
+ * Lists a keyspace's partitions. Key counts come from a cached response, but leaders come from the live dashboard
+ * state, so that a failover shows immediately.
+ */
 function Partitions({ name }: { readonly name: string }) {
   const { found, error } = usePlacement<PartitionsJson>('distribution', name)
   const names = messages.value.keyspaces

@@ -21,7 +21,8 @@ async function start(): Promise<void> {
     app.textContent = shellText.value.notLoaded((error as Error).message)
     return
   }
-  // A console that is mounted in an application has no server state to follow, and uses the browser's clock.
+  // Subscribe to the server's state if it has any. A console mounted in an application gets no such updates, so it
+  // takes the current time from the browser instead.
   if (hasNodes.value || dashboardState.value !== undefined) listenToServer()
   else {
     now.value = Date.now()

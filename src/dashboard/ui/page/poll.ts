@@ -17,14 +17,17 @@ export interface Poll<Result> {
    * the polling at this rate, this tab keeps waiting for its responses.
    */
   shortenPause(pauseMs: number): void
-  /** Delivers a response that arrived another way, and broadcasts it. This postpones the requests of all tabs. */
+  /**
+   * Handles a response that did not come from a poll, such as a streamed update, and broadcasts it to the other browser
+   * tabs. Every tab then postpones its next poll.
+   */
   share(response: Result): void
   stop(): void
 }
 
 /**
- * A browser tab that relies on another tab's polling waits at least this much longer before it polls itself, so that
- * the other tab goes first.
+ * The minimum extra delay before a standby browser tab polls. It gives the tab that is already polling time to share
+ * its response first.
  */
 const PRECEDENCE_MS = 500
 

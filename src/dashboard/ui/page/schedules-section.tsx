@@ -45,7 +45,8 @@ export function SchedulesSection({ path: [kind] }: SectionProps) {
 }
 
 /**
- * A scheduled run is shown as late only this long after its due time, because the displayed list is a few seconds old.
+ * The grace period before an overdue schedule is shown as late. The displayed list is a few seconds old, so the run may
+ * already have started.
  */
 const DUE_MS = 10_000
 

@@ -154,7 +154,7 @@ export async function putValue(
   return ((await response.json()) as { version: number }).version
 }
 
-/** A change that was refused, or whose response did not arrive. */
+/** The error for a write request that the server refused or whose response never arrived. */
 export class RequestError extends Error {
   readonly isOutcomeUnknown: boolean
 

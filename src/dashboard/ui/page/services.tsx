@@ -126,7 +126,8 @@ function Graph({ calls }: { readonly calls: readonly Call[] }) {
   known.current = places
   const all = [...places.values()]
   const width = Math.max(...all.map(({ column }) => column)) * COLUMN + BOX_WIDTH + 4
-  // Sort short edges first, in an order that does not change with the counts.
+  // Sort the edges by how many columns they span, then by service name, so that the layout stays stable as call counts
+  // change.
   const ways = calls
     .map((call) => ({ call, from: places.get(call.from)!, to: places.get(call.to)! }))
     .map((way) => ({

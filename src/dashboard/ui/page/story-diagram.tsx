@@ -122,7 +122,7 @@ function anchorAt(x: number): 'start' | 'middle' | 'end' {
   return x > CENTER.x ? 'start' : 'end'
 }
 
-/** Draws a cell for each value in the node's log, or its stage in the transaction. */
+/** Draws a node's state next to it: one cell per value in its log or, for a commit protocol, its transaction stage. */
 function Possession({ state: { has }, at: { x, y }, disputed, labels, isLiar }: PossessionProps) {
   const stage = isLiar ? labels.liar : labels.stages[has[0] ?? '']
   if (stage !== undefined) {

@@ -70,7 +70,9 @@ interface Answer {
   readonly version: number | undefined
 }
 
-/** One step of the tour. It completes when the nodes report the effect, not when the button is pressed. */
+/**
+ * One step of the guided tour. The user triggers an action, and the step completes once the nodes report its effect.
+ */
 function Step({ at }: { readonly at: number }) {
   const [before, setBefore] = useState<TourFacts | undefined>(undefined)
   const [answers, setAnswers] = useState<readonly Answer[]>([])

@@ -12,7 +12,10 @@ import { useRoute } from './use-polled.ts'
 import { Waterfall } from './waterfall.tsx'
 
 const LIMIT = 30
-/** With a selected time, only traces that started within this long before it are shown. */
+/**
+ * When the user selects a past time, the list shows the traces that started in a window of this length before that
+ * time.
+ */
 const BEFORE_MS = 60_000
 
 /** The Traces section: `#/traces` lists traces, and `#/traces/ID` shows one. */

@@ -18,7 +18,7 @@ export interface PolledContents<Kind extends ContentsKind> {
   readonly hasMore: boolean
   readonly error: string | undefined
   readonly more: () => void
-  /** For a list from a past time, when the cluster's leader recorded it. Undefined for a live list. */
+  /** The time at which the leader recorded this list, if it is a historical one. Undefined for a live list. */
   readonly readAtMs?: number | undefined
   /**
    * True if a past time is selected but this list (dead letters or saga steps) was not recorded for it, so its current
@@ -36,9 +36,10 @@ interface Past<Kind extends ContentsKind> {
 }
 
 /**
- * Polls a list of the store's contents, such as locks or queues, while it is visible: the first hundred items, and more
- * on request. If the user selects a past time, lists that the nodes record in their timeline, and the audit log, are
- * shown as of that time.
+ * Polls a list of the store's contents, such as locks or queues. It loads 100 items at first, and more on request.
+ *
+ * If the user selects a past time, the list is shown as of that time where possible: for the audit log, and for the
+ * kinds of list that nodes keep a history of.
  */
 export function useContents<Kind extends ContentsKind>(
   kind: Kind,
@@ -67,8 +68,8 @@ export function useContents<Kind extends ContentsKind>(
   } = usePolled(query, load, { intervalMs, revision: changes.value + revision, isInLog: true })
   const more = (): void => setCount(count + 1)
   const isPresentInstead = at !== undefined && answered === query && found !== undefined && 'pages' in found
-  // When a past time is selected, use only a response with a recorded list. The previous, live response is kept until
-  // the next one arrives, and must not be shown as past data.
+  // When a past time is selected, show only a historical list. Until that response arrives, `found` still holds the
+  // live list, which must not be presented as past data.
   if (at !== undefined && !isPresentInstead) {
     const list = found && 'list' in found ? found.list : undefined
     const problem = list === null ? messages.value.contents.notKept : error
@@ -94,7 +95,7 @@ interface ContentsQuery<Kind> {
   readonly kind: Kind
   readonly name: string | undefined
   readonly to: string | undefined
-  /** The number of pages. */
+  /** The number of pages to load. */
   readonly count: number
   readonly isFresh: boolean
   readonly onAge: OnAge

@@ -6,10 +6,7 @@ import { dashboardState } from './state.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
-/**
- * Multiplies the polling interval of a dashboard that a node serves, because the node itself bears the cost of the
- * polls.
- */
+/** The factor by which polling slows down when a cluster node serves the dashboard, to limit the load on that node. */
 const NODE_INTERVAL_FACTOR = 2
 /** The delay between polls is at least this multiple of the response time, so slow queries run less often. */
 const PAUSE_FACTOR = 10
@@ -34,7 +31,10 @@ export interface PolledOptions {
   readonly intervalMs?: number | undefined
   /** A counter that the caller changes to trigger an immediate poll. */
   readonly revision?: number
-  /** The result depends only on rows in the cluster's log, so it is polled rarely while nothing is written. */
+  /**
+   * Set this if the result depends only on data written through the cluster's Raft log. Polling then slows down while
+   * there are no writes.
+   */
   readonly isInLog?: boolean
 }
 

@@ -20,7 +20,7 @@ function decode(segment: string): string {
   try {
     return decodeURIComponent(segment)
   } catch {
-    // A typed address may contain a bare `%`, which is kept as it is.
+    // A URL typed by the user may contain a bare `%` that cannot be decoded, so keep the segment unchanged.
     return segment
   }
 }

@@ -43,7 +43,7 @@ const at = (histories: readonly NodeHistory[], ms: number) =>
     en,
   )
 
-/** Node 1 leads, and is cut off with node 2 after a second. */
+/** Node histories in which a network partition at 1 s separates the leader (node 1) and node 2 from the majority. */
 const cut = [
   history(1, [
     [0, 'leader', 1],
@@ -207,8 +207,8 @@ test('news are added once, and what a moment began in is kept', () => {
   expect(later[0]!.states.map(({ at_ms }) => at_ms)).toEqual([500, 2 * KEPT_MS - 1_000])
   expect(momentOf(later[0]!, 1.5 * KEPT_MS).state?.at_ms).toBe(500)
 
-  // A user keeps viewing the timeline's first second for hours. That second's data must be kept, while later data is
-  // still pruned.
+  // Simulate a user who leaves the timeline on the range 0 to 1 s for hours. The data in that range must be kept, while
+  // later data is still pruned.
   let days = first
   for (let ms = 2_000; ms < 20 * KEPT_MS; ms += 60_000) {
     days = applyState(days, news(ms, ms), { from: 0, to: 1_000 })

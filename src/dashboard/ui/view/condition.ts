@@ -25,8 +25,8 @@ export interface Condition {
 }
 
 /**
- * The health of the cluster at one moment. Nodes report partition outages only for the present, so `outage` is
- * `unknown` for the past.
+ * Computes the cluster's health at one point in time. `outage` describes the unavailable data partitions. Pass
+ * `unknown` for a past time, because nodes keep no history of them.
  */
 export function conditionOf(
   moments: readonly NodeMoment[],
@@ -119,7 +119,7 @@ export function whyMinorityStopped(
     : messages.steppedDown(led, ...reached)
 }
 
-/** Whether the node's last change, apart from reachability, was stepping down as leader. */
+/** Whether, as of `atMs`, the node has stepped down as leader, either in its current term or on entering that term. */
 function ledBefore({ states }: NodeHistory, atMs: number): boolean {
   const past = states.filter(({ at_ms }) => at_ms <= atMs)
   const now = past.at(-1)

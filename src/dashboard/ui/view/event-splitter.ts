@@ -2,7 +2,7 @@
 export class EventSplitter<Event> {
   #rest = ''
 
-  /** Returns the events that this chunk completes. */
+  /** Consumes the next chunk of the stream, and returns the events that are now complete. */
   add(text: string): Event[] {
     const parts = (this.#rest + text).split('\n\n')
     this.#rest = parts.pop()!

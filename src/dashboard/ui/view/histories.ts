@@ -63,9 +63,9 @@ export function applyState(
 }
 
 /**
- * Prunes a node's timeline: keeps the recent entries and those in the displayed time range, and drops those in between,
- * because a user may view one past moment for days. It also keeps the last entry before each range, which gives the
- * state at its start.
+ * Prunes a node's timeline to two ranges: everything since `fromMs`, and the displayed range `shown`. Entries between
+ * the two are dropped, because they would pile up if a user left a past time selected for days. The last entry before
+ * each range is also kept, because it gives the state at the start of that range.
  */
 function kept<Fact extends { readonly at_ms: number }>(
   facts: readonly Fact[],
@@ -92,8 +92,8 @@ function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number)
 }
 
 /**
- * Returns a node's replication lag: how far its applied index was behind the highest commit index reported by the time
- * of its sample. Later reports are ignored, because nodes take their samples at different moments within a second.
+ * Returns a node's replication lag in log entries: the cluster's highest commit index minus the node's applied index.
+ * Nodes sample at different instants, so samples newer than this node's are ignored; they would overstate the lag.
  */
 export function entriesBehind(
   histories: readonly NodeHistory[],

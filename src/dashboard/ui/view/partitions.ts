@@ -30,9 +30,9 @@ export function outageOf(histories: readonly NodeHistory[], nowMs: number): Outa
   const unled = [...missed].filter((partition) => !led.has(partition)).toSorted((a, b) => a - b)
   const total = Math.max(0, ...nodes.map(({ total }) => total))
   const unreported = Math.max(0, total - new Set(nodes.flatMap(({ kept }) => kept)).size)
-  // Count a partition that no node reports as unavailable only if a node is down and every running node has sent its
-  // status. Otherwise the reports may merely be incomplete: nodes can be at different stages of a split, and a node
-  // that the dashboard cannot query directly sends no status.
+  // A partition that is missing from all reports counts as unavailable only if some node is down and every running node
+  // has sent its status. Otherwise the reports may just be incomplete: nodes can be at different stages of a split, and
+  // a node that the dashboard cannot query directly sends no status.
   const running = histories.filter((history) => momentOf(history, nowMs).life === 'running')
   const isCertain = running.length < histories.length && running.every(({ status }) => status !== null)
   return { unled, absent: isCertain ? unreported : 0 }

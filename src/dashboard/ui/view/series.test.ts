@@ -52,7 +52,7 @@ test('requests of all nodes are added, though each counts its seconds from anoth
   const { requests, behind } = secondSeries(all, { from: 0, to: 10_500 })
   expect(requests.at.slice(0, 3)).toEqual([0, 1_000, 2_000])
   expect(requests.values.slice(0, 3)).toEqual([1, 6, 6])
-  // The first node has reported nothing after 9,000.
+  // The series ends at 9,000 ms, because that is the first node's last sample.
   expect(requests.at.at(-1)).toBe(9_000)
   expect(Math.max(...behind.values)).toBe(0)
   expect(secondSeries(all, { from: 4_000, to: 6_000 }).requests.at).toEqual([3_000, 4_000, 5_000, 6_000])

@@ -10,8 +10,8 @@ export interface Series {
 }
 
 /**
- * A node that has reported nothing for this long no longer holds back the charts, which otherwise end at the last
- * second that all nodes have reported.
+ * The charts end at the last second that all nodes have reported. They stop waiting for a node once it has been silent
+ * for this long.
  */
 const LATE_MS = 5_000
 
@@ -100,7 +100,10 @@ export function troubledTimes(histories: readonly NodeHistory[], fromMs: number,
 
 const windowsMs = [30, 60, 120, 300, 900].map((seconds) => seconds * 1_000)
 
-/** The shortest standard window that covers all known data, so that the scale changes only a few times. */
+/**
+ * Chooses the length of the time axis: the shortest of `windowsMs` that covers all known data. Using fixed steps keeps
+ * the axis from rescaling constantly.
+ */
 export function windowFor(histories: readonly NodeHistory[], nowMs: number): number {
   const first = Math.min(nowMs, ...histories.flatMap(({ lives }) => lives[0]?.at_ms ?? []))
   return windowsMs.find((windowMs) => nowMs - first < windowMs) ?? windowsMs.at(-1)!

@@ -1,7 +1,10 @@
 import type { StoryStep } from '../../../protocols/story/story.ts'
 import type { Point } from './ring-layout.ts'
 
-/** The endpoints of an arrow between two circles. `aside` offsets it, so that opposite arrows run side by side. */
+/**
+ * Returns the endpoints of an arrow between two nodes, each `gap` away from its node's center. `aside` shifts the arrow
+ * sideways, so that arrows in opposite directions do not overlap.
+ */
 export function arrowBetween(from: Point, to: Point, gap: number, aside: number): readonly [Point, Point] {
   const length = Math.hypot(to.x - from.x, to.y - from.y)
   const [x, y] = [(to.x - from.x) / length, (to.y - from.y) / length]

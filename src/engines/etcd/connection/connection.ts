@@ -101,8 +101,8 @@ export class Connection {
   }
 
   /**
-   * Whether another long-lived stream may be opened. Such streams use at most half of the server's concurrent
-   * stream limit, because calls beyond the limit would have to wait for a watch to end.
+   * Whether this connection can take another long-lived stream, such as a watch. These may use only half of the
+   * server's limit on concurrent streams. If they used all of it, ordinary calls would wait until a watch ended.
    */
   get hasRoomForStream(): boolean {
     const { maxConcurrentStreams = 1 } = this.#session.remoteSettings

@@ -56,7 +56,10 @@ export class Connections {
     return this.#identity
   }
 
-  /** Verifies the cluster id of a response, because a proxy may have been pointed at another cluster. */
+  /**
+   * Records a response's revision, and checks that it came from the expected cluster. Checking only on connect is not
+   * enough, because a proxy can be pointed at another cluster later.
+   */
   checkHeader({ clusterId, revision }: Header): void {
     if (revision > this.#revision) this.#revision = revision
     if (clusterId !== this.#identity?.clusterId && this.#identity !== undefined) {
@@ -217,8 +220,8 @@ export class Connections {
       connection.close()
       if (!(error instanceof RequestFailed)) throw error
       const verdict = classifyResult(error.ended)
-      // An authentication error is permanent if no credentials are configured. With credentials it is transient,
-      // because this member may not know the token of a successful login yet.
+      // An authentication error is permanent if no credentials are configured. With credentials it is transient: the
+      // login succeeded, but its token may not have been replicated to this member yet.
       const isFinal = verdict === 'final' || (verdict === 'log-in' && this.#options.username === undefined)
       throw isFinal ? toDureError(error.ended) : error
     }
@@ -259,7 +262,8 @@ export class Connections {
     password: string,
   ): Promise<void> {
     const message = encodeAuthenticate(username, password)
-    // Send no token, because etcd refuses any request with a token that it has forgotten, even a login.
+    // Do not send the old token with the login request. etcd rejects any request that carries an expired token, even a
+    // login.
     const ended = await this.#request(
       connection,
       timeoutMs,

@@ -5,7 +5,7 @@ export class FrameSplitter {
   #pending: Buffer[] = []
   #pendingBytes = 0
 
-  /** Returns the messages that this chunk completes. */
+  /** Consumes the next chunk of the stream, and returns the messages that are now complete. */
   push(chunk: Buffer): Buffer[] {
     this.#pending.push(chunk)
     this.#pendingBytes += chunk.length

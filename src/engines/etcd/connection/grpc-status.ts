@@ -40,7 +40,8 @@ export type RetryDecision =
 export function classifyResult({ status, message, wasNotSent }: CallResult): RetryDecision {
   if (status === grpc.ok) return 'ok'
   if (wasNotSent) return 'refused'
-  // etcd also returns these errors if authentication was enabled, or users were changed, after the login.
+  // These errors call for a new login. etcd sends the two messages below when users have changed, or authentication was
+  // enabled, since the last login.
   if (status === grpc.unauthenticated || /revision of auth store is old|user name is empty/.test(message))
     return 'log-in'
   if (status === grpc.resourceExhausted) return /too many requests/.test(message) ? 'refused' : 'final'

@@ -12,7 +12,10 @@ import {
 } from '../wire/key-value-messages.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
-/** Identifies the data of an etcd cluster, even if a member was wiped and recreated with the same cluster id. */
+/**
+ * Identifies an etcd cluster and its data. The cluster id alone is not enough, because a cluster that is wiped and
+ * recreated can have the same id.
+ */
 export interface Identity {
   readonly clusterId: string
   /**
@@ -22,7 +25,10 @@ export interface Identity {
   readonly history: string
 }
 
-/** Hashes a cluster's identity to a number. Watch cursors include it, so that a cursor from other data is detected. */
+/**
+ * Hashes a cluster's identity to a number. Watch cursors include it, so that a cursor from another cluster, or from
+ * before a wipe, is rejected.
+ */
 export const historyNumber = ({ clusterId, history }: Identity): number =>
   checksum(utf8(`${clusterId}/${history}`))
 

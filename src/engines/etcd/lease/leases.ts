@@ -65,8 +65,8 @@ export class Leases {
   }
 
   /**
-   * Writes the lease's key and uses its revision as the fencing token, which therefore increases with every
-   * grant.
+   * Creates a fencing token for a new lease by writing a key for it. The token is that write's etcd revision, so every
+   * later grant gets a higher token.
    */
   async #fence(call: Call, { id }: Grant): Promise<FencingToken> {
     const key = this.#keys.lease(hexOf(id))

@@ -56,9 +56,9 @@ export class TtlLeases {
   }
 
   /**
-   * Ensures that a value that was just put with this lease lives for its full TTL, by renewing the lease if the put was
-   * acknowledged after `shareUntilMs`. Resolves to false if the renewal failed, in which case the value may expire
-   * early.
+   * Call this after a put, to ensure that the value lives for its full TTL. If the put finished after `shareUntilMs`,
+   * the shared lease has too little time left and is renewed. Resolves to false if that renewal fails; the value may
+   * then expire early.
    */
   async confirm(call: Call, lease: TtlLease): Promise<boolean> {
     if (performance.now() <= lease.shareUntilMs) return true

@@ -24,7 +24,7 @@ export class FakeEtcd implements AsyncDisposable {
   reads = 0
   /** The start revision of each watch. */
   readonly watchStarts: number[] = []
-  /** The revisions and keys sent to every watch, whatever it requested. If empty, a watch gets no progress. */
+  /** The changes that the fake sends to every watch, regardless of the watch's key range and start revision. */
   changes: readonly (readonly [revision: number, key: string])[] = [[2, 'a']]
   /** The revision that reads report. */
   revision = 1

@@ -50,7 +50,7 @@ export interface WatchHost {
   forget(watch: EtcdWatch): void
 }
 
-/** Implements the port's `Watch` as a series of etcd watches, each resuming where the previous one ended. */
+/** Implements `Watch` as a series of etcd watches, each resuming where the previous one ended. */
 export class EtcdWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #source: WatchHost
@@ -143,8 +143,8 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Whether the watch's buffered changes are dropped, which happens if the caller closed or aborted the watch. After
-   * any other error, the buffered changes are delivered first and the error is then thrown.
+   * Whether the watch has ended and must drop its buffered changes. That is the case after a close or abort. After any
+   * other error, the buffered changes are delivered before the error is thrown.
    */
   #endsImmediately(): boolean {
     if (this.#ended === undefined) return false
@@ -213,9 +213,9 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Called when a progress request got no response. etcd 3.6 and late 3.5 releases stay silent while the
-   * watch waits for a future revision or is still reading history, so check whether the member serves
-   * requests at all.
+   * Checks whether the etcd member is alive after a progress request went unanswered. Silence alone does not prove a
+   * failure: etcd 3.6 and late 3.5 releases do not answer while the watch waits for a future revision or is still
+   * replaying history.
    */
   #checkLiveness(stream: OpenStream, connection: Connection): void {
     this.#source.isServing(connection).then((isServing) => {

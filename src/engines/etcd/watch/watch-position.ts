@@ -6,9 +6,9 @@ import { refuseCursor } from '../../../ports/key-value/validation.ts'
  * in base64url.
  */
 export interface WatchPosition {
-  /** Identifies the data that the position belongs to; see `historyNumber`. */
+  /** A hash that identifies the etcd cluster and its data (`historyNumber`), used to reject cursors from elsewhere. */
   readonly history: number
-  /** All changes of lower etcd revisions have been seen, and the changes of this revision up to `key`. */
+  /** The etcd revision that the watch has reached. It has seen all earlier revisions, and this one up to `key`. */
   readonly revision: number
   /** The etcd key of the last change seen in `revision`; undefined if all changes of that revision have been seen. */
   readonly key: Uint8Array | undefined

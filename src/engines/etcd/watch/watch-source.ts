@@ -80,8 +80,8 @@ export class WatchSource implements WatchHost {
       return isProgressExact
     })
     await this.connections.withRoomForStream((connection) => {
-      // `isExact` was determined from one member's etcd version. Do not rely on it if this connection leads to another
-      // member, which may run another version.
+      // Whether progress notifications can be trusted (`isExact`) depends on the etcd version. Trust them only if this
+      // connection is to the member whose version was checked.
       const isProgressExact = isExact && connection.endpoint === asked.endpoint
       begin({ connection, token: this.connections.token, isProgressExact })
     })
@@ -130,8 +130,8 @@ export class WatchSource implements WatchHost {
         await this.#rpc.request(call, '/etcdserverpb.Maintenance/Status', encodeStatus()),
       )
     } catch (error) {
-      // "Permission denied" also reveals the version: only etcd 3.6.0, 3.5.28 and later require the root role for the
-      // status request, and all of these versions report progress exactly.
+      // "Permission denied" implies etcd 3.5.28, 3.6.0 or later, because only those versions require the root role for
+      // a status request. In all of them, progress notifications can be trusted.
       if (error instanceof RequestRejected && error.ended.status === grpc.permissionDenied) return true
       if (error instanceof DureError && !error.retryable) return false
       throw error

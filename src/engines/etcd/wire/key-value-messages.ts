@@ -97,7 +97,7 @@ function writeRange(writer: MessageWriter, request: RangeRequest): MessageWriter
   return writer.bytes(1, request.key)
 }
 
-/** `TxnRequest { compare = 1, success = 2, failure = 3 }`. */
+/** Encodes the protobuf message `TxnRequest { compare = 1, success = 2, failure = 3 }`. */
 export function encodeTransaction(request: TransactionRequest): Buffer {
   let sizeBytes = 0
   for (const compare of request.compares) {
@@ -170,7 +170,7 @@ function writeOperation(writer: MessageWriter, operation: RequestOperation): voi
   }
 }
 
-/** `RangeResponse { header = 1, kvs = 2, more = 3, count = 4 }`. */
+/** Decodes the protobuf message `RangeResponse { header = 1, kvs = 2, more = 3, count = 4 }`. */
 export function decodeRange(message: Uint8Array): RangeResponse {
   const reader = new FieldReader(message)
   let header = noHeader
@@ -202,7 +202,7 @@ export function decodeKeyValue(message: Uint8Array): KeyValue {
   return { key, value, createRevision, modRevision }
 }
 
-/** `TxnResponse { header = 1, succeeded = 2, responses = 3 }`. */
+/** Decodes the protobuf message `TxnResponse { header = 1, succeeded = 2, responses = 3 }`. */
 export function decodeTransaction(message: Uint8Array): TransactionResponse {
   const reader = new FieldReader(message)
   let header = noHeader

@@ -31,7 +31,7 @@ export const encodeWatchCreate = (key: Uint8Array, rangeEnd: Uint8Array, startRe
     )
     .finish()
 
-/** `WatchRequest { progress_request = 3 }`. */
+/** Encodes a progress request as the protobuf message `WatchRequest { progress_request = 3 }`. */
 export const encodeWatchProgress = (): Buffer => new MessageWriter(0).message(3, () => {}).finish()
 
 /**

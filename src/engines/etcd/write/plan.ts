@@ -30,8 +30,8 @@ export interface Plan {
 }
 
 /**
- * Translates a Dure transaction to etcd comparisons and operations. `ttlLease` returns the lease id for a TTL, and
- * `existed` says whether puts must report if their key existed.
+ * Translates a Dure transaction to etcd comparisons and operations. `ttlLease` returns the lease id for a TTL. If
+ * `existed` is true, each put also reports whether its key already existed.
  */
 export function planOf(
   transaction: Transaction,
@@ -101,8 +101,8 @@ function leaseOf({ ttlMs, lease }: Expiry, ttlLease: (ttlMs: number) => number):
 }
 
 /**
- * Whether the transaction stays within etcd's size limit after adding the one comparison and one put that keep it from
- * being applied twice.
+ * Whether the transaction stays within etcd's operation limit once the deduplication guard is added. The guard is one
+ * comparison and one put, which keep a retry from being applied twice.
  */
 export const fitsGuard = (plan: Plan): boolean => {
   const compares = plan.compares.length + 1

@@ -15,8 +15,8 @@ interface LastNumber {
 }
 
 /**
- * The sequence numbers guessed for a transaction's appends. They hold unless another commit appends to one of the same
- * sequences first.
+ * The sequence numbers optimistically assigned to a transaction's appends. They become invalid if another commit
+ * appends to one of the same sequences first.
  */
 export interface Numbering {
   /** One element per operation: the last sequence number that an append takes, or 0 for any other operation. */

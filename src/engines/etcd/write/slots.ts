@@ -53,9 +53,9 @@ export const take = ({ key, number, session }: Slot): RequestOperation => ({
 })
 
 /**
- * Returns a put that fences off the write that is using this deduplication slot, so that no delayed attempt of the
- * write can be applied. The stored value sorts between the write's number and the next number, so that a retry after a
- * lost response does not mistake the fence for the write itself.
+ * Returns a put that fences off the write using this deduplication slot, so that no delayed attempt can apply it. The
+ * put stores a value just above the write's number rather than the number itself. Otherwise a later read of the slot
+ * would conclude that the write had been applied.
  */
 export const fenceOff = (slot: Slot): RequestOperation =>
   take({ ...slot, number: Buffer.concat([slot.number, Buffer.of(1)]) })

@@ -44,8 +44,8 @@ const idempotencyKeyReused = (): DureError =>
   )
 
 /**
- * The result of a write. `outrun` means that another commit appended to one of the same sequences first, so the write
- * was not applied and never will be with the sequence numbers that it guessed.
+ * The result of a write. `outrun` means that its appends lost a race: another commit took their sequence numbers first.
+ * The write was not applied, and must be retried with new numbers.
  */
 type Outcome = CommitResult | 'outrun'
 /** The result of one attempt of a write. `session-gone` means that the write's deduplication slot has expired. */
@@ -70,7 +70,7 @@ export class Writes {
     this.#sequences = new Sequences(keys)
   }
 
-  /** Commits a transaction. `existed` says whether its puts must report if their key existed before. */
+  /** Commits a transaction. If `existed` is true, each put also reports whether its key already existed. */
   async commit(call: Call, transaction: Transaction, existed: boolean): Promise<CommitResult> {
     const appends = transaction.operations.filter((operation) => operation.kind === 'append')
     const commit = async (): Promise<CommitResult> => {
@@ -238,8 +238,8 @@ export class Writes {
       if (record.committed !== undefined && equalBytes(record.committed, fingerprint)) {
         return this.#committedBefore(call, plan, there.modRevision, record.numbers)
       }
-      // The idempotency record has changed, and not by a commit of this request. So no earlier attempt of this call was
-      // applied, and none can be any more, because each requires the record to be unchanged.
+      // The idempotency record has changed, but does not show this request as committed. So no earlier attempt of this
+      // call was applied. A delayed attempt cannot be applied either, because it requires the record to be unchanged.
       call.isOutcomeUnknown = false
       const refusal = record.refusals.find((request) => equalBytes(request.fingerprint, fingerprint))
       if (refusal !== undefined) return { committed: false, found: refusal.found }
@@ -342,8 +342,8 @@ export class Writes {
     if (!isOutrun || comparisons.some(({ version }, i) => version !== versions[i])) {
       return { committed: false, found: versions }
     }
-    // Another commit appended to the sequence first. The revision of the sequence's key never decreases, so the
-    // comparison of that revision also fails for any earlier attempt that is still in flight.
+    // Another commit appended to the sequence first, so this write has definitely failed. Any earlier attempt still in
+    // flight expects the same outdated revision of the sequence's key, and will fail too.
     call.isOutcomeUnknown = false
     return 'outrun'
   }

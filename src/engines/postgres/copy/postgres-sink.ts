@@ -9,18 +9,19 @@ import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
 import { UNFINISHED_FORMAT } from './unfinished-copy.ts'
 
 /**
- * How long to wait for other clients of the target schema to disconnect. A client that has just closed may stay
- * registered for up to 3 seconds as the one that removes expired rows.
+ * How long to wait for other clients of the target schema to disconnect. A client can still appear connected for 3
+ * seconds after it closes, until its row in the table `expirer` times out.
  */
 const DISCONNECT_MS = 4_000
 const POLL_MS = 100
 
 /**
- * Fills an empty schema with records, in the order of `RecordSnapshot.records`. It inserts into the tables directly, so
- * rows keep their versions, and the change feed stays empty.
+ * Writes a copy of a store into an empty schema. Records must arrive in the order of `RecordSnapshot.records`. They are
+ * inserted directly into the tables, so rows keep their versions and the change feed stays empty.
  *
- * From `begin` to `finish`, `state.format` keeps programs from opening the schema, and `state.history` holds the
- * fingerprint of the data. Each batch commits separately, so the largest key shows where an interrupted copy continues.
+ * During the copy, a special value in the column `state.format` keeps applications from opening the schema, and
+ * `state.history` holds a fingerprint of the source data. Each batch commits separately, so an interrupted copy can
+ * resume after the largest stored key.
  */
 export class PostgresSink {
   readonly #session: CopySession

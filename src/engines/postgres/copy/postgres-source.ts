@@ -66,7 +66,7 @@ async function snapshotOf(session: CopySession, includesExpired: boolean): Promi
   }
 }
 
-/** Describes the signs that programs are using the schema. */
+/** Returns a description of each sign that applications are still using the schema, such as live leases. */
 async function activityIn(session: CopySession): Promise<string[]> {
   const leases = await session.count('lease', 'due > now()')
   const expirers = await session.count('expirer', 'due > now()')

@@ -16,7 +16,10 @@ const DELAY_DAYS_MAX = 1_000 * 365
  */
 const NOTIFIED_CLIENTS = 2
 
-/** `add_job`, which adds a job from SQL. Its signature is public. `schema` is a quoted identifier. */
+/**
+ * Returns the SQL that creates `add_job`, the function with which applications enqueue a job from SQL. Its signature is
+ * public API. `schema` is a quoted identifier.
+ */
 export const addJobFunctionSql = (schema: string): string => `
 create or replace function ${schema}.base36(number bigint, width int) returns text language plpgsql immutable as $function$
 declare

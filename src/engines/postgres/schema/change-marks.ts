@@ -14,11 +14,11 @@ const bytes = (text: string): string => `decode('${Buffer.from(text).toString('h
 export const isReservedSql = (key: string): string => `get_byte(${key}, 0) = ${'+'.charCodeAt(0)}`
 
 /**
- * A fragment of the SQL function `apply`. For each row that the commit `at_commit` wrote without updating the row's
- * secondary indexes, it writes a change mark so that the row gets reindexed (`ports/key-value/change-marks.ts`). It
- * expects the keys of the operations in `operation_keys`, and the number of the commit's changes in `place`.
+ * Returns the part of the SQL function `apply` that writes change marks. A change mark flags a row for reindexing when
+ * a commit wrote the row without updating its secondary indexes (`ports/key-value/change-marks.ts`).
  *
- * The variables `tracked` and `untracked` cache which keyspaces have indexes, so each costs one index probe per batch.
+ * It uses the SQL variables `at_commit` (the commit's number), `operation_keys` (its keys) and `place` (its number of
+ * changes). `tracked` and `untracked` cache which keyspaces have indexes, so each keyspace is looked up once per batch.
  */
 export const changeMarksSql = (schema: string): string => `
       for i in 1 .. cardinality(operation_keys) loop

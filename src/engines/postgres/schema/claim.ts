@@ -3,9 +3,9 @@ import { isReservedSql } from './change-marks.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
- * A fragment of the SQL function `apply`. It runs the claim in `request` (selecting rows, such as due jobs, and moving
- * them to new keys) after its comparisons have passed, and sets `result`. The result has only the number of rows of
- * each selection, because it is stored for retries and should stay small. A claim that moves nothing writes nothing.
+ * Returns the part of the SQL function `apply` that runs a claim once its comparisons have passed. A claim selects
+ * rows, such as due jobs, and moves them to new keys; if it finds none, it writes nothing. The variable `result` gets
+ * only row counts, because it is stored for retries and should stay small.
  */
 export const claimSql = (schema: string): string => `
       declare

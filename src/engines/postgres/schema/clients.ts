@@ -22,8 +22,8 @@ export const ASYNCHRONOUS_COMMIT = "set_config('synchronous_commit', 'off', true
 /**
  * Returns the SQL for two tables about running clients: the key ranges that they watch, and which client removes
  * expired rows. Both tables hold only hints, so they are unlogged: writes wait for no disk or replica, and a crash
- * empties them. Neither table depends on a session, so both work through a connection pooler. `schema` is a quoted
- * identifier, and `name` is the same as a string literal.
+ * empties them. Neither table depends on a session, so both work through a connection pooler. The schema's name is
+ * passed twice: as a quoted identifier (`schema`) and as a string literal (`name`).
  */
 export const clientsSql = (schema: string, name: string): string => `
 create unlogged table if not exists ${schema}.watcher (

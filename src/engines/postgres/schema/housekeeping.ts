@@ -52,10 +52,11 @@ export const cleanUpSql = (schema: string): string => {
 }
 
 /**
- * Returns SQL that notifies the clients that watch a range with a change after `first_commit`. It sends nothing if
- * there are none, because any NOTIFY wakes every listening session of the database, whatever its channel. Watched
- * ranges are looked up by key prefix, as computed by `prefixOf` in registrations.ts, and the changed keys are grouped
- * by their longest such prefix. PostgreSQL drops duplicate notifications.
+ * Returns SQL that notifies each client whose watched key range has changed since `first_commit`. Without such a client
+ * it sends nothing, because any NOTIFY wakes all listening sessions of the database, on every channel.
+ *
+ * Watched ranges are indexed by key prefix (`prefixOf` in registrations.ts), so the changed keys are grouped by prefix
+ * for the lookup. PostgreSQL drops duplicate notifications.
  */
 export const notifySql = (schema: string): string => `
     perform pg_notify(interested.channel, interested.id::text) from (

@@ -39,8 +39,8 @@ $function$;
 `
 
 /**
- * Makes a later PREPARE TRANSACTION fail, by sending a NOTIFY: PostgreSQL cannot prepare a transaction that has
- * notified. A prepared transaction would keep the store's write lock until its coordinator decides, and Dure's
- * coordinator needs that lock to record the decision.
+ * Makes a later PREPARE TRANSACTION fail, because PostgreSQL cannot prepare a transaction that has sent a NOTIFY. This
+ * prevents a deadlock: a prepared transaction would hold the store's write lock until the two-phase commit is decided,
+ * and Dure's coordinator needs the same lock to record that decision.
  */
 export const FORBID_PREPARE_SQL = `perform pg_notify('dure_holds_lock', '');`

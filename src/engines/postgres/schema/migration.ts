@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { REVISION, schemaSql } from './schema-sql.ts'
 
-/** Runs one statement, or several in one transaction if there are no values. */
+/** Runs SQL. Without bind parameters (`values`), `text` can hold several statements, which run in one transaction. */
 export type RunSql = (
   text: string,
   values?: readonly unknown[],
@@ -93,7 +93,10 @@ export async function migrate(run: RunSql, name: string): Promise<number> {
   }
 }
 
-/** Adds advice to a "permission denied" of the first statements on a schema. Other errors are returned as they are. */
+/**
+ * Adds advice about the required privileges to a "permission denied" error from opening a schema. Other errors are
+ * returned unchanged.
+ */
 export function explainPrivileges(error: unknown, name: string): unknown {
   if (codeOf(error) !== INSUFFICIENT_PRIVILEGE) return error
   const problem = `this role may not use the schema "${name}" (${(error as Error).message})`

@@ -15,8 +15,8 @@ export const FORMAT = 1
 export const REVISION = 6
 
 /**
- * Creates or upgrades everything that Dure has in a database. Every statement is idempotent. `schema` is a quoted
- * identifier, and `name` is the same as a string literal.
+ * Returns the idempotent SQL that creates or upgrades all of Dure's database objects. The schema's name is passed
+ * twice: as a quoted identifier (`schema`) and as a string literal (`name`).
  */
 export const schemaSql = (schema: string, name: string): string => `
 -- "if not exists" would require the CREATE privilege even if the schema exists.

@@ -7,8 +7,8 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
  */
 const DRAIN_COST_MAX = 2_000
 /**
- * The SQLSTATE with which the application's COMMIT fails if a claim that it depends on, such as a worker's claim of a
- * job, has been lost.
+ * The custom SQLSTATE for a lost claim. For example, a job handler's COMMIT fails with it if the worker no longer owns
+ * the job.
  */
 const CLAIM_LOST = 'DU001'
 

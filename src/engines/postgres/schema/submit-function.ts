@@ -3,7 +3,10 @@ import { FORBID_PREPARE_SQL, lockKeySql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { requestDrainSql } from './staging.ts'
 
-/** The functions that clients call to commit. `schema` is a quoted identifier, and `name` is the same as a string literal. */
+/**
+ * Returns the SQL that creates the functions which clients call to commit. The schema's name is passed twice: as a
+ * quoted identifier (`schema`) and as a string literal (`name`).
+ */
 export const submitFunctionSql = (schema: string, name: string): string => `
 -- Takes the lock, drains the staged rows, and applies a batch. The result has one of these fields:
 --   holder   The lock was not acquired within wait_ms. Nothing was written.

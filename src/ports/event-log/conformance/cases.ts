@@ -7,7 +7,7 @@ import { positionToText } from '../position.ts'
 export interface LogCase {
   /** A sentence that describes the expected behaviour. */
   readonly name: string
-  /** `topic` must be new and empty. */
+  /** Runs the test against `log`. `topic` must be new and empty. */
   run(log: EventLog, topic: string): Promise<void>
 }
 

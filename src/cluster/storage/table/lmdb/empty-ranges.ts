@@ -15,7 +15,7 @@ interface EmptyRange {
  * Forgetting a range is always safe.
  */
 export class EmptyRanges {
-  /** Sorted, and neither overlapping nor adjacent. */
+  /** The empty ranges, sorted by key. No two overlap or touch. */
   #ranges: EmptyRange[] = []
   #revision = 0
 

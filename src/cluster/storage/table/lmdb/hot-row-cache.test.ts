@@ -5,7 +5,7 @@ import { HotRowCache } from './hot-row-cache.ts'
 function rowsOf(stored: Record<string, string>) {
   const read = vi.fn((key: Uint8Array) => (text(key) in stored ? utf8(stored[text(key)]!) : undefined))
   const rows = new HotRowCache(read)
-  // All keys have the same hash.
+  // Looks up a key with a constant hash, so that all keys collide.
   const get = (key: string) => {
     const value = rows.get(utf8(key), 7)
     const found = value && text(value)

@@ -10,11 +10,12 @@ interface CachedRow {
 }
 
 /**
- * Caches small LMDB rows that are read repeatedly and never written, such as the row whose version every lock operation
- * of a client process checks. The first LMDB read in an event-loop iteration renews a transaction and sets a timer,
- * which costs more than applying an entry.
+ * Caches small LMDB rows that are read often and do not change, such as the per-client row that every lock operation
+ * checks. This avoids an expensive step: the first LMDB read in each event-loop iteration renews a transaction and sets
+ * a timer, which costs more than applying a log entry.
  *
- * A row is cached only when it is read twice in a row in its slot, so reads scattered over a large table copy nothing.
+ * A row is cached only after two consecutive reads of its cache slot ask for it, so reads scattered over a large table
+ * copy nothing into the cache.
  */
 export class HotRowCache {
   readonly #read: (key: Uint8Array) => Uint8Array | undefined

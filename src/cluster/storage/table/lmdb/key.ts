@@ -35,7 +35,7 @@ export function rowPrefix(group: GroupId, generation: number): Uint8Array {
   return prefix
 }
 
-/** The first LMDB key after all rows of this generation (one complete set of a table's rows). */
+/** The exclusive upper bound of a generation's LMDB keys. A generation is one complete set of a table's rows. */
 export const afterGeneration = (group: GroupId, generation: number): Uint8Array =>
   rowPrefix(group, generation + 1)
 

@@ -221,7 +221,7 @@ test('rows of a table that a snapshot replaced are removed after a while', async
   await new Promise<void>((resolve) => receiver.write(0, chunk, () => resolve()))
   await new Promise<void>((resolve) => receiver.install(() => resolve()))
   expect([...table.scan(utf8(''), undefined)].length).toBe(1)
-  // The old rows are removed in batches, one between each two flushes, so ten flushes let the removal finish.
+  // The table removes one batch of replaced rows between flushes. Ten flushes are enough to remove them all.
   for (let i = 10; i < 20; i++) {
     table.commit([], at(i))
     await flush(table)

@@ -35,7 +35,7 @@ export interface LmdbTableDependencies {
   readonly warm: WarmTables
   readonly abort: (reason: Error) => void
   readonly chunkBytes: number
-  /** Maximum number of open read transactions. An old one keeps LMDB from reusing pages. */
+  /** Maximum number of open read transactions. A long-lived transaction keeps LMDB from reusing pages. */
   readonly viewsMax: number
   /** The random seed of the hash function for keys in the in-memory index (`keyHash`). */
   readonly hashSeed: number
@@ -120,7 +120,10 @@ export class LmdbTable implements Table {
     return rowsSkippingTombstones(overlays, this.#stored, { from, to }, this.#emptyRanges)
   }
 
-  /** A fast path, because each lock acquisition and each write to a unique index scans ranges that are usually empty. */
+  /**
+   * Returns true if in-memory state alone proves that [from, to) has no rows. This fast path matters because lock
+   * acquisitions and unique-index writes scan ranges that are usually empty.
+   */
   #isCertainlyEmpty(overlays: readonly Overlay[], from: Uint8Array, to: Uint8Array): boolean {
     if (this.#emptyRanges.covers(from, to)) return true
     if (this.#stored.knownRows(from, to)?.length !== 0) return false
@@ -130,7 +133,8 @@ export class LmdbTable implements Table {
       if (contents === 'maybe-live-rows') return false
       hasTombstones ||= contents === 'only-tombstones'
     }
-    // A range with tombstones was written recently. Remembering it would only slow down its next put.
+    // Do not cache the range as empty if it has tombstones. Such a range was written recently, and its next put would
+    // have to split the cached range again.
     if (!hasTombstones) this.#emptyRanges.add(from, to)
     return true
   }
@@ -192,7 +196,8 @@ export class LmdbTable implements Table {
     this.#takeView()
     const { database, chunkBytes, abort } = this.#dependencies
     const transaction = database.useReadTransaction()
-    // A flush may be durable before the main thread learns of it, so read the metadata inside the transaction.
+    // Read the metadata inside the transaction, so that it matches the rows. `#meta` is stale if the writer thread has
+    // committed a flush but has not reported it yet.
     const found = database.get(metaKey(this.#group), { transaction })
     const { position, generation } = found === undefined ? this.#meta : decodeMeta(found)
     const rows = new StoredRows(database, this.#group, generation, transaction)
@@ -202,8 +207,8 @@ export class LmdbTable implements Table {
   receiveSnapshot(position: TablePosition): SnapshotReceiver {
     this.#receiver?.discard()
     const generation = this.#meta.nextGeneration
-    // Mark the incoming snapshot's rows as garbage until it is installed. The mark is stored with the first chunk, so
-    // that they are cleaned up if the transfer never finishes.
+    // Mark the incoming rows as garbage until the snapshot is installed. The mark is stored with the first chunk, so
+    // that the rows are cleaned up if the transfer never finishes.
     this.#meta = {
       ...this.#meta,
       nextGeneration: generation + 1,

@@ -107,7 +107,7 @@ function* merge(
 }
 
 interface Layer {
-  /** The key of the current change, as a `rowName`; undefined at the end. */
+  /** The key of the current change, as a Latin-1 string (`rowName`). Undefined once the layer is exhausted. */
   name: string | undefined
   change: RowChange | undefined
   advance(): void

@@ -8,15 +8,12 @@ import { verifyRow } from './stored-row.ts'
 export type ReadTransaction = ReturnType<Database['useReadTransaction']>
 
 const SHORT_RANGES_MAX = 256
-/**
- * Maximum total size of the keys and values in a cached range. It is enough for the wait queue of a lock that was held
- * when the table was flushed.
- */
+/** Maximum total size of the keys and values in a cached key range. It is sized to fit a lock's short wait queue. */
 const SHORT_RANGE_BYTES_MAX = 512
 
 /**
- * The rows of one generation of one table in LMDB: the current ones, or those of a transaction's snapshot. Returned
- * bytes are copies, because LMDB's pages can change under a reader.
+ * Reads one table's rows of one generation from LMDB. Reads see the given transaction's snapshot, or the latest state
+ * if there is no transaction. Returned bytes are copies, because LMDB's pages can change under a reader.
  */
 export class StoredRows {
   readonly prefix: Uint8Array

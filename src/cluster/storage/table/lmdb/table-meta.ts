@@ -13,7 +13,10 @@ export interface TableMeta {
   readonly generation: number
   /** The next unused generation number. Each snapshot that is received stores its rows under a new generation. */
   readonly nextGeneration: number
-  /** Generations to remove: those replaced by a snapshot, and those of unfinished snapshots. */
+  /**
+   * The generations (numbered sets of rows) still to be deleted: those that a snapshot replaced, and those left by
+   * unfinished snapshot transfers.
+   */
   readonly garbage: readonly number[]
 }
 

@@ -23,7 +23,7 @@ port.on('message', (request: WriterRequest) => {
     case 'remove-range':
       return respond(request.id, () => removeRange(database, request.from, request.to, request.rowsMax))
     case 'close':
-      // With the port unreferenced, nothing keeps the thread alive. Deno's `parentPort` has no `close`.
+      // Unreference the port so that the thread exits. `port.close()` is not used, because Deno lacks it.
       void database.close().then(() => port.unref())
       return
   }

@@ -64,7 +64,10 @@ export function listenToTheme({ redraw, redrawNow, messages = () => english }: T
   return { notify }
 }
 
-/** Browsers do not print what was drawn on a canvas since the last frame, so insert an image of it. */
+/**
+ * Inserts an image of each chart canvas for printing. Browsers print a canvas as of the last frame, which would miss
+ * the redraw in the print theme.
+ */
 function showCanvasImages(): void {
   for (const canvas of document.querySelectorAll<HTMLCanvasElement>('.chart canvas:not(.overlay)')) {
     const image = new Image()

@@ -63,7 +63,7 @@ function Nodes() {
   )
 }
 
-/** Buttons that partition and heal the network, as an alternative to drawing a line. */
+/** Buttons that partition and heal the network. They are an alternative to dragging a line across the node diagram. */
 function Cuts() {
   const nodes = moments.value.map(({ node }) => node)
   const fewer = nodes.slice(0, Math.ceil(nodes.length / 2) - 1)

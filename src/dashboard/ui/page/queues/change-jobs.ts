@@ -13,8 +13,8 @@ interface BulkChange {
 }
 
 /**
- * Changes jobs page by page, and resolves to a report that accounts for every job that was processed. If a job or a
- * request had an error, it rejects with that report instead, so that the report stays on the screen.
+ * Runs a bulk action on jobs, one page per request, and resolves to a summary of the outcomes. If any job or request
+ * failed, it rejects with that summary instead, because errors stay on the screen.
  */
 export async function changeJobs({ queue, request, done, onProgress }: BulkChange): Promise<string> {
   const text = queueText.value.changes

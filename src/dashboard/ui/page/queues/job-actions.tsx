@@ -88,7 +88,7 @@ interface SelectionActionsProps {
   readonly onDone: () => void
 }
 
-/** A button for each action that applies to some of the selected jobs, with their number. */
+/** Bulk action buttons for the selected jobs. Each button shows how many of those jobs it applies to. */
 export function SelectionActions({ queue, jobs, onDone }: SelectionActionsProps) {
   const { actions, changes } = queueText.value
   const button = (action: Action) => {
@@ -116,7 +116,7 @@ interface StateActionsProps {
   readonly jobKey: string | undefined
 }
 
-/** The buttons for all jobs that match the filter, on every page. */
+/** Bulk action buttons that apply to all jobs matching the current filter, including jobs beyond the displayed page. */
 export function StateActions({ queue, state, jobKey: key }: StateActionsProps) {
   const { actions, changes, states } = queueText.value
   const button = (action: Action) => {

@@ -18,7 +18,7 @@ interface JobListProps {
   readonly counts: QueueSummary | undefined
 }
 
-/** The jobs that match the filter in the address. */
+/** Lists a queue's jobs, filtered by the `state` and `key` parameters of the URL. */
 export function JobList({ queue, counts }: JobListProps) {
   const { list, job, states } = queueText.value
   const { state, key } = address.value.query
@@ -108,7 +108,7 @@ function JobTable({ queue }: { readonly queue: string }) {
   const [selectedIds, setSelectedIds] = useState<readonly string[]>([])
   const jobs = polled.found?.items ?? []
   const selectable = isReadOnly.value ? [] : jobs.filter((job) => actionsOf(job).length > 0)
-  // A job that has left the page is no longer selected, so an action affects only what the user sees.
+  // Ignore selected jobs that are no longer displayed, so that a bulk action affects only jobs that the user can see.
   const selected = selectable.filter(({ id }) => selectedIds.includes(id))
   const checkbox = (job: JobSummary) =>
     selectable.includes(job) && (
@@ -195,7 +195,7 @@ function JobTable({ queue }: { readonly queue: string }) {
   )
 }
 
-/** The time that matters most in the job's state. */
+/** Shows one timestamp for a job: when it ended, when it is due if it is delayed, or otherwise when it was added. */
 function JobTime({ job }: { readonly job: JobSummary }) {
   const text = queueText.value.job
   const [label, ms] =

@@ -12,7 +12,7 @@ import { MinuteChart } from './minute-chart.tsx'
 /** The polling interval. Workers store their counts only every 5 to 10 seconds. */
 const INTERVAL_MS = 5_000
 
-/** The charts of the last hour, and the keys with the most attempts and the largest backlogs. */
+/** Shows charts of a queue's last hour, and lists the job keys with the most attempts and the largest backlogs. */
 export function QueueActivity({ queue }: { readonly queue: string }) {
   const text = queueText.value.activity
   return (

@@ -9,7 +9,10 @@ import { JobList } from './job-list.tsx'
 import { COUNTED_STATES, type CountedState, queueText } from './job-state.tsx'
 import { QueueActivity } from './queue-activity.tsx'
 
-/** One queue. Its counts, activity and jobs load independently, so a slow or forbidden one does not hide the others. */
+/**
+ * The page for one queue. Its counts, activity and jobs load separately, so one slow or forbidden request does not hide
+ * the other parts.
+ */
 export function QueuePage({ queue }: { readonly queue: string }) {
   const text = queueText.value
   const polled = useApi<QueueDetails>(apiPath`/v1/queues/${queue}`)

@@ -3,7 +3,7 @@ import { change, get, urlOf } from '../server.ts'
 import { changes, refreshContents } from '../use-contents.ts'
 import { type Polled, usePolled } from '../use-polled.ts'
 
-/** A list of the API. `next` is the cursor of the following page. */
+/** One page of an API list response. `next` is the cursor of the following page. */
 export interface Page<Item> {
   readonly items: readonly Item[]
   readonly next?: string | null | undefined

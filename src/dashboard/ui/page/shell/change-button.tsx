@@ -18,13 +18,13 @@ export interface Confirmation {
   readonly fields?: ComponentChildren
 }
 
-/** Makes the change, and resolves to a sentence that reports it. A rejection is shown as an error. */
+/** A button's handler. It performs the action and resolves to a success message. If it rejects, the error is shown. */
 type Run = (fields: FormData) => Promise<string>
 
 interface ChangeButtonProps {
   readonly run: Run
   readonly confirm?: Confirmation
-  /** The accessible name, if the text is ambiguous without its row. */
+  /** The button's accessible name. Set it if the visible text makes sense only next to the rest of its table row. */
   readonly label?: string
   readonly isPrimary?: boolean
   readonly disabled?: boolean
@@ -71,7 +71,10 @@ const explain = (error: Error): string =>
     ? shellText.value.outcomeUnknown(error.message)
     : error.message
 
-/** The confirmation dialog and the result of the last change. They outlive the row whose button was pressed. */
+/**
+ * Renders the confirmation dialog and the notice with the last action's result. They are separate from the button, so
+ * they stay visible if the button's table row disappears.
+ */
 export function ChangeOverlays() {
   const shown = notice.value
   useEffect(() => {

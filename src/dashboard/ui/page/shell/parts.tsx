@@ -100,7 +100,7 @@ interface Tab {
   readonly count?: ComponentChildren
 }
 
-/** Tabs that are links, so that each has an address. */
+/** Tabs rendered as links, so that each tab has its own URL. */
 export const LinkTabs = ({ label, tabs }: { readonly label: string; readonly tabs: readonly Tab[] }) => (
   <nav class="link-tabs" aria-label={label}>
     {tabs.map(({ text, href, isCurrent, count }) => (

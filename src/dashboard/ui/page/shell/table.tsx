@@ -10,7 +10,10 @@ export interface Column<Item> {
   readonly title: string
   /** Replaces the title in the header, for example with a checkbox. */
   readonly header?: ComponentChildren
-  /** `name` is the row's header, `text` is an application's data, `wrap` may break into lines, and `select` holds a checkbox. */
+  /**
+   * How the column's cells are rendered. `name` is the row header, `text` is application data, `wrap` allows line
+   * breaks, and `select` holds a checkbox.
+   */
   readonly kind?: 'name' | 'number' | 'text' | 'wrap' | 'actions' | 'select'
   readonly cell: (item: Item) => ComponentChildren
 }

@@ -245,7 +245,8 @@ export const queueMessages = sectionMessages(
         done: (what) => `${what} 폐기했습니다.`,
       },
     },
-    // The first three Korean strings include the object particle, which depends on their last syllable.
+    // `job`, `jobs` and `all` include the Korean object particle (을 or 를), because its form depends on the preceding
+    // syllable.
     changes: {
       job: (id) => `${id} 작업을`,
       jobs: (n) => `작업 ${count(n)}개를`,

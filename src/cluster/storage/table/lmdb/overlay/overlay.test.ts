@@ -9,7 +9,7 @@ import { unpack } from './packed-rows.ts'
 import { CHUNK_BYTES, ChunkPool } from './row-chunks.ts'
 import { NOT_HERE } from './row-index.ts'
 
-/** Few distinct hashes, so that keys collide in the index. */
+/** A hash function with only four values, so that keys collide in the index. */
 const poorHash = (key: Uint8Array): number => keyHash(key, 1) & 3
 
 type Model = Map<string, Uint8Array | undefined>

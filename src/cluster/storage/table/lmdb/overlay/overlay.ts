@@ -20,8 +20,8 @@ export interface FrozenOverlay extends OverlayView {
 }
 
 /**
- * The committed changes that are not in LMDB yet. A hash table serves point reads, the common case. Sorted runs serve
- * scans, and views that later commits must not change.
+ * An in-memory layer of committed changes that are not in LMDB yet, like an LSM tree's memtable. Point reads use a hash
+ * table. Scans and frozen (point-in-time) views use sorted runs.
  */
 export class Overlay implements OverlayView {
   readonly #rows: RowArena

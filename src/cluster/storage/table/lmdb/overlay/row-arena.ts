@@ -4,7 +4,10 @@ import { rowName } from '../key.ts'
 import { HEADER_BYTES, HEADER_WORDS, type PackedRows, REMOVED, WORD_BYTES } from './packed-rows.ts'
 import { CHUNK_BYTES, type Chunk, type ChunkPool, ownChunkBytes, SHARED_ROW_BYTES_MAX } from './row-chunks.ts'
 
-/** A row's address: its chunk's number times `CHUNK_WORDS`, plus its first word. Below 2^31, which covers 8 GiB. */
+/**
+ * A row's location in the arena: chunk index × `CHUNK_WORDS` + the row's offset in that chunk, in four-byte words.
+ * Addresses stay below 2^31, which covers 8 GiB.
+ */
 export type RowAddress = number
 
 const CHUNK_WORDS = CHUNK_BYTES / WORD_BYTES
@@ -129,7 +132,9 @@ export class RowArena {
     return at < words[word + 1]! ? bytes[word * WORD_BYTES + HEADER_BYTES + at]! : -1
   }
 
-  /** The length of the common prefix of two keys, given that it is at least `known`, and capped at `most`. */
+  /**
+   * Returns the length of the common prefix of two rows' keys, up to `most`. The first `known` bytes are assumed equal.
+   */
   commonBytes(left: RowAddress, right: RowAddress, known: number, most: number): number {
     const leftChunk = this.#chunkOf(left)
     const rightChunk = this.#chunkOf(right)

@@ -19,8 +19,8 @@ export const ownChunkBytes = (rowBytes: number): number =>
   Math.ceil(rowBytes / OWN_CHUNK_STEP_BYTES) * OWN_CHUNK_STEP_BYTES
 
 /**
- * Recycles the chunks of a released overlay. Allocating fresh shared memory costs more than filling it, and the garbage
- * collector does not account for it, so it is freed late.
+ * A pool that reuses shared-memory chunks. Allocating a chunk costs more than filling it, and discarded chunks are
+ * freed late because the garbage collector does not count shared memory.
  */
 export class ChunkPool {
   readonly #free = new Map<number, Chunk[]>()
@@ -33,8 +33,8 @@ export class ChunkPool {
   }
 
   /**
-   * Returns memory chunks that are no longer read to the pool. Chunks still in the pool are dropped first, so that it
-   * never holds more than one overlay's memory.
+   * Adds chunks to the pool once nothing reads them. The pool first drops the chunks that it already has, so it never
+   * holds more than one overlay's memory.
    */
   give(chunks: readonly Chunk[]): void {
     this.clear()

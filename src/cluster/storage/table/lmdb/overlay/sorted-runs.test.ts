@@ -110,7 +110,7 @@ describe('rows in order', () => {
       looksOf(() => add(name))
     }
     for (let i = 0; i < 100; i++) looksOf(() => inOrder(rows, order.runs(), utf8('users/3')).next())
-    // Sorting a run reads about a dozen bytes of each key, and merging two runs reads each row once.
+    // Bound the key accesses of any single step. A sort makes about a dozen accesses per row, and a merge makes one.
     expect(most).toBeLessThan(100_000)
     expect(order.runs().length).toBeLessThanOrEqual(16)
   })

@@ -9,8 +9,8 @@ const SORTED_KEY_BYTES_MAX = 128 << 10
 /** The most rows merged at once, which takes about two milliseconds. */
 const MERGED_ROWS_MAX = 32_768
 /**
- * While there are at most this many sorted runs, searches are fast enough, so only tiny runs are merged. With a lower
- * limit, a run that grows row by row would be merged on every scan.
+ * Large sorted runs are merged only when there are more runs than this; up to this number, searches are fast enough.
+ * With a lower threshold, a run that grows row by row would be merged again on every scan.
  */
 const RUNS_MIN = 16
 /** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
@@ -54,7 +54,8 @@ export class SortedRuns {
   runs(): readonly SortedRun[] {
     if (this.#addedCount > 0) {
       this.#sortAdded()
-      // This merge offsets the new run. Without it, the number of runs could never fall while writes and scans alternate.
+      // Sorting has just added a run, so merge one extra time. With only one merge per scan, the number of runs would
+      // never fall while writes and scans alternate.
       this.#mergeSome()
     }
     this.#mergeSome()
@@ -89,10 +90,10 @@ export class SortedRuns {
 }
 
 /**
- * The newest row of each key in [key, end), in order. `runs` come from `SortedRuns`, oldest first. A run without such
- * rows, the usual case for a small range, costs one search.
+ * Yields the newest row of each key in [key, end), in key order. `runs` must be oldest first. A run with no rows in the
+ * range, which is usual for a small range, costs only one binary search.
  *
- * Merges with a heap of the runs' heads (Knuth, *The Art of Computer Programming* 3, 5.4.1).
+ * This is a k-way merge with a heap (Knuth, *The Art of Computer Programming* 3, 5.4.1).
  */
 export function* inOrder(
   rows: RowArena,

@@ -3,9 +3,9 @@ import { groupId, logIndex, nodeId, term } from '../../../../../foundation/ids.t
 import { openLmdbTables } from '../lmdb-table-store.ts'
 
 /**
- * A child process for crash tests, which commits and flushes until it is killed. Each commit sets all rows to its log
- * index, and each index that becomes durable is printed. With `grow`, each commit also adds 100 kB until the disk is
- * full; the process then prints the error and exits with code 3.
+ * A child process for crash tests. It commits and flushes until it is killed. Each commit writes its log index as the
+ * value of every row, and the index is printed once it is durable. With the argument `grow`, each commit also adds 100
+ * kB until the disk is full; the process then prints the error and exits with code 3.
  */
 const membership = {
   voters: [nodeId(1)],
