@@ -1,6 +1,6 @@
 import type { DiskCallback, DiskError } from './disk.ts'
 
-/** The block size of the page cache. Every disk writes such a block without a read-modify-write. */
+/** The block size of the page cache. Any disk can write an aligned block of this size without reading it first. */
 export const BLOCK_BYTES = 4_096
 
 /**
@@ -23,10 +23,12 @@ export interface BlockDevice {
 }
 
 /**
- * Turns synced appends into writes of whole blocks: the last block's previous content, the new bytes, and zeros. It
- * makes no system calls, so that the Node runtime and the simulator run the same code.
+ * Turns synced appends into the whole-block writes that direct I/O requires. Each write consists of the existing bytes
+ * of the file's last block, the new bytes, and zero padding. This class makes no system calls, so that the Node runtime
+ * and the simulator can share it.
  *
- * Only for files that are written sequentially, one write at a time, with only zeros after the last write.
+ * The file must be written sequentially, one write at a time, and must hold only zeros beyond the end of the last
+ * write.
  */
 export class BlockAppender {
   readonly #device: BlockDevice

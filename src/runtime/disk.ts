@@ -41,7 +41,7 @@ export interface Disk {
   list(directory: string, done: DiskCallback<readonly string[]>): void
   rename(from: string, to: string, done: DiskCallback): void
   remove(path: string, done: DiskCallback): void
-  /** Makes created, renamed and removed names of a directory durable. */
+  /** Syncs a directory, which makes the creation, renaming and removal of its files durable. */
   syncDirectory(directory: string, done: DiskCallback): void
 }
 

@@ -22,7 +22,7 @@ export interface Runtime {
    * and one frame. Pass `isQuiet` if no burst is expected: `run` may then be called right after the current message.
    */
   soon(run: () => void, isQuiet?: boolean): void
-  /** Stops the process, because its memory may no longer match the disk (after a failed sync). */
+  /** Terminates the process. Call it when in-memory state may no longer match the disk, as after a failed sync. */
   abort(reason: Error): never
 }
 

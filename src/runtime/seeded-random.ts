@@ -3,16 +3,15 @@ import { checksum } from '../foundation/checksum.ts'
 import type { Random } from './random.ts'
 
 /**
- * Random numbers that depend only on the seed and the label: sfc32 (Chris Doty-Humphrey's small fast counting
- * generator).
+ * A deterministic random number generator: sfc32, Chris Doty-Humphrey's small fast counting generator.
  *
  * ```ts
  * const random = new SeededRandom(42)
  * const delays = random.fork('delays') // its own stream: drawing from it moves no other
  * ```
  *
- * A fork starts from the seed and its label, never from how many numbers were drawn so far: a new draw in one part does
- * not shift the others.
+ * `fork` creates an independent generator from the seed and a label alone. So drawing an extra number from one
+ * generator does not change the sequence of any other.
  */
 export class SeededRandom implements Random {
   readonly #seed: number

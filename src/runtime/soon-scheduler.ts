@@ -1,6 +1,6 @@
 /**
- * While a process is nearly idle (`isQuiet`), `soon` uses `nextTick`, which is cheaper than `setImmediate`. Every nth
- * call still uses `setImmediate`, because an unbroken chain of ticks would never let sockets and timers run.
+ * `soon` uses `setImmediate` at least once per this many calls. An idle process otherwise uses the cheaper `nextTick`,
+ * and an unbroken chain of those would starve sockets and timers.
  */
 const TICKS_PER_IMMEDIATE = 16
 

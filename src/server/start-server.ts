@@ -47,7 +47,10 @@ export interface ServerOptions {
   readonly tls?: TlsSource
   /** The certificate that nodes present to each other on non-loopback connections. */
   readonly peerTls?: TlsSource | undefined
-  /** An additional loopback port that receives spans. Only one node per machine holds it. */
+  /**
+   * An additional loopback port for receiving OpenTelemetry spans. If several nodes on a machine use the same port,
+   * only one listens on it.
+   */
   readonly otlpPort?: number | undefined
   readonly tracesTo?: TraceExportOptions | undefined
 }

@@ -1,8 +1,8 @@
 import { refuseArgument } from '../ports/key-value/limits.ts'
 
 /**
- * Matches an `@` after a URL's authority part, which suggests a password with an unescaped character. The `@` may be in
- * the fragment, in a parameter name, or in the path before a port or another path.
+ * Matches an `@` in a URL's path, query or fragment that looks like the end of `user:password@`. It ends up there if
+ * the password contains an unescaped `/`, `?` or `#`.
  */
 const LATE_AT = /^[^#]*#.*@|^[^?]*\?[^=@]*@|^[^?@]*@[^?/:]*[/:]/s
 

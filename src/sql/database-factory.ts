@@ -17,7 +17,7 @@ import type { ShardDependencies } from './shards/shard-router.ts'
 import { DecisionCleaner } from './two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from './two-phase/joined-databases.ts'
 
-/** How long a process that moves rows between shards waits for another one that is doing so. */
+/** How long a process waits for the lock that lets only one process at a time move rows between shards. */
 const MOVE_LOCK_WAIT_MS = 60_000
 
 /** The argument of `dure.databases`. */
@@ -45,7 +45,10 @@ interface Dependencies {
   ) => Promise<void>
 }
 
-/** Creates the kind of database that the options describe, and holds what all databases of one `Dure` share. */
+/**
+ * Creates the database object for a `dure.databases` call. It also holds the state that all databases of one `Dure`
+ * instance share.
+ */
 export class DatabaseFactory {
   /** The read-your-writes sessions of all these databases. */
   readonly sessions = new SqlSessions()

@@ -7,8 +7,8 @@ interface Timers {
 }
 
 /**
- * Flushes the spans buffered in this process. An SDK exports every few seconds, so a process that exits earlier would
- * lose them. A failed export is ignored here: the SDK reports it, and nothing else has failed.
+ * Exports the spans buffered in this process now. An OpenTelemetry SDK exports only every few seconds, so they would be
+ * lost if the process exited first. Export errors are ignored, because the SDK reports them itself.
  */
 export function flushSpans(timers: Timers, timeoutMs = TIMEOUT_MS): Promise<void> {
   const registered = trace.getTracerProvider()

@@ -30,8 +30,8 @@ export function injectTraceHeaders(span: OptionalSpan, headers: Headers): void {
 }
 
 /**
- * Sends a request with OpenTelemetry's automatic instrumentation suppressed, because it already has its span and
- * headers. A `fetch` instrumentation would append a second `traceparent`, and receivers ignore a duplicated one
+ * Calls `send` with OpenTelemetry's automatic instrumentation suppressed, because Dure has already traced the request.
+ * A `fetch` instrumentation would add a second `traceparent` header, and receivers then ignore both
  * (open-telemetry/opentelemetry-js-contrib#3711).
  */
 export function suppressInstrumentation<Result>(span: OptionalSpan, send: () => Result): Result {
@@ -39,8 +39,8 @@ export function suppressInstrumentation<Result>(span: OptionalSpan, send: () => 
 }
 
 /**
- * Handles a request in a span of the caller's trace. If an HTTP instrumentation has already created one, no second span
- * is created.
+ * Handles an incoming request in a new span that continues the client's trace. No span is created if one is already
+ * active, for example from OpenTelemetry's HTTP instrumentation.
  */
 export function inServerSpan<Result>(
   traced: Traced,

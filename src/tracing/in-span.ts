@@ -45,8 +45,8 @@ export function inSpan<Result>(
 }
 
 /**
- * Runs work that comes from the store or from another process, such as a job, in a span. The span belongs to the trace
- * that created the work, never to the one that started the worker.
+ * Runs background work, such as a job, in a span under `parent`: the W3C `traceparent` recorded when the work was
+ * created. Any trace that was active when the worker started is ignored.
  */
 export function inSpanOf<Result>(
   { isTraced, runtime }: Traced & { readonly runtime?: HandlerObserver },
@@ -62,8 +62,8 @@ export function inSpanOf<Result>(
 }
 
 /**
- * Runs work that may last for days. Its span records the outcome, but operations inside it start their own traces,
- * because a single trace would never end.
+ * Runs long-lived work in a span that records only its outcome. Operations inside `run` start their own traces instead
+ * of becoming child spans, because that one trace could keep growing for days.
  */
 export const withDetachedSpan = <Result>(
   traced: Traced,
@@ -75,8 +75,8 @@ export const withDetachedSpan = <Result>(
   )
 
 /**
- * Wraps an iteration in a span if there is a trace. The span is never the active one, because the loop body is the
- * caller's work.
+ * If a trace is active, records a span for the whole iteration over `items`. That span is not made active, so spans
+ * created in the caller's loop body do not become its children.
  */
 export function inSpanOfLoop<Item>(name: string, items: AsyncIterable<Item>): AsyncIterable<Item> {
   return trace.getActiveSpan() === undefined ? items : recordLoop(context.active(), name, items)

@@ -6,13 +6,13 @@ import type { Effect, HardState, Role } from './effect.ts'
 import type { AppendResponse, Message } from './message.ts'
 import type { RaftLog } from './raft-log.ts'
 
-/** A `persist` effect that the host has not answered yet. */
+/** A disk write (`persist` effect) that was requested but has not completed yet. */
 interface PendingPersist {
   readonly sequence: number
   readonly sinceMs: number
   /**
-   * The index of the last entry in this disk write, or of the position that it resets the log to; -1 if it does
-   * neither.
+   * The last log index that this disk write covers: its last entry, or the snapshot position if it only resets the log.
+   * -1 if the write does not change the log.
    */
   readonly lastIndex: number
   readonly lastTerm: Term
@@ -72,7 +72,7 @@ export class Persistence {
     this.#unsentFrom = core.log.lastIndex + 1
   }
 
-  /** Every entry up to this index is durable, exactly as it is in our log. */
+  /** The highest index up to which the log on disk is synced and matches the in-memory log. */
   get durableIndex(): number {
     return this.#durableIndex
   }
@@ -140,8 +140,8 @@ export class Persistence {
   }
 
   /**
-   * Records that every `persist` up to `sequence` is durable. Returns the released messages addressed to this node (its
-   * own vote).
+   * Records that every disk write up to `sequence` is durable, and sends the messages that waited for those writes. A
+   * message to this node itself (its own vote) is returned instead of sent.
    */
   answered(sequence: number): readonly Message[] {
     const { term, log } = this.#core

@@ -9,17 +9,16 @@ export const countedBytes = (data: Uint8Array): number => data.length + ENTRY_BY
 const ENTRY_BYTES = 16
 
 /**
- * Applied entries leave empty slots at the front of the array of recent entries. The array is compacted once those
- * exceed both this number and half of its length.
+ * The number of empty slots that `#recent` may accumulate at its front. They are removed once they exceed this number
+ * and also make up over half of the array.
  */
 const SLACK_MAX = 256
 
 /**
- * The in-memory entries after the base, which is the position up to which the log was compacted or replaced by a
- * snapshot.
+ * The in-memory Raft log. It starts after the base: the last entry that was compacted or covered by a snapshot.
  *
- * Entries that were handed out for applying are "settled" and stored more compactly (see `SettledEntries`). They are
- * committed, so truncation never reaches them.
+ * Entries that were passed to the state machine are called "settled", and are stored more compactly (see
+ * `SettledEntries`). They are committed, so they are never truncated.
  */
 export class RaftLog {
   #baseIndex: number
@@ -32,8 +31,8 @@ export class RaftLog {
   #recent: (Entry | undefined)[] = []
   #recentHead = 0
   #bytes = 0
-  // Caches the last batch of entries that `cut` returned, and its first index. Followers at the same position, and the
-  // local disk write, share the array.
+  // Caches the last batch of entries that `cut` returned, with its first index and size. The same array can then serve
+  // the local disk write and every follower that needs those entries.
   #cutFrom = 0
   #cut: readonly Entry[] = []
   #cutBytes = 0
@@ -132,7 +131,9 @@ export class RaftLog {
     this.#forgetCut()
   }
 
-  /** Drops entries up to and including `limit`, but keeps the newest ones that amount to `keepBytes`. */
+  /**
+   * Drops the oldest entries, up to and including index `limit`. Stops early if the log would shrink below `keepBytes`.
+   */
   compact(limit: number, keepBytes: number): boolean {
     const before = this.#baseIndex
     const last = Math.min(limit, this.lastIndex)
@@ -187,7 +188,7 @@ export class RaftLog {
     return this.#cutBytes
   }
 
-  /** Bytes of `from` … `to`, both included. */
+  /** Returns the total size of the entries from index `from` to index `to`, inclusive. */
   bytesBetween(from: number, to: number): number {
     let bytes = 0
     for (let index = from; index <= to; index++) bytes += this.#sizeAt(index)

@@ -165,7 +165,7 @@ export class Raft {
     return this.#core.membership
   }
 
-  /** On a leader: whether a membership change is unfinished, which includes a joint configuration not yet left. */
+  /** On a leader, whether a membership change is in progress. True also while the group is in a joint configuration. */
   get isChangingMembership(): boolean {
     return this.#changes.isBusy || isJoint(this.#core.membership)
   }
@@ -311,8 +311,8 @@ export class Raft {
       this.#reportedLeader = core.leader
       core.emit({ type: 'role', role: core.role, term: core.term, leader: core.leader })
     }
-    // Computes when the host must next send a `tick`. Most messages only postpone this deadline. To save timer updates,
-    // the host then keeps its earlier timer, and learns the new deadline when that fires.
+    // Compute when the host must next send a `tick`. To save timer updates, report the deadline only after a tick or if
+    // it moved earlier. If it moved later, the old timer fires early, and that tick reports the new deadline.
     const deadlineMs =
       core.role === 'leader'
         ? Math.min(this.#heartbeatDueMs, this.#fastQuorum.dueMs)
@@ -341,7 +341,7 @@ export class Raft {
       for (let index = from; index <= to; index++) {
         if (log.at(index).kind !== 'membership') continue
         // Start a new batch at each membership entry, and emit the new membership right before that batch. The host
-        // stores the latest membership with each batch, so the two must match.
+        // stores the latest membership with each batch, so that membership must be the one in effect for the batch.
         if (index > from) core.emit({ type: 'apply', entries: log.slice(from, index - 1) })
         core.appliedIndex = index - 1
         this.#changes.takeEffect(log.at(index))
@@ -420,10 +420,10 @@ export class Raft {
   }
 
   /**
-   * Whether the node is in the grace period after a process pause. A tick long after its deadline shows such a pause,
-   * so responses may still be unread. Peers then get two heartbeat intervals before their silence counts; otherwise a
-   * machine stall would cause an election among healthy nodes. Safety does not depend on clocks, so this only delays
-   * detection. Grace periods are rate-limited, so that a process that is always late cannot count as healthy forever.
+   * Whether the node is in the grace period after a process pause, which is detected by a tick long after its deadline.
+   * Responses that arrived during the pause may be unread, so silent peers do not count as failed for two heartbeat
+   * intervals. This avoids a needless election, and is safe because it only delays failure detection. Grace periods are
+   * rate-limited, so that a process that is always late cannot count as healthy forever.
    */
   #isCatchingUp(): boolean {
     const { nowMs, config } = this.#core
@@ -477,8 +477,8 @@ export class Raft {
     const core = this.#core
     let limit = Math.min(index, core.appliedIndex, core.persistence.durableIndex)
     if (core.role === 'leader') limit = Math.min(limit, this.#snapshotSending.keepAfter())
-    // Before compacting the log, send the entries that were delayed for some followers. Otherwise those would need a
-    // snapshot.
+    // Send the entries that `FastQuorum` has delayed for some followers now. Once the entries are compacted, those
+    // followers would need a snapshot.
     if (core.role === 'leader' && Number.isFinite(this.#fastQuorum.dueMs)) this.#replication.sendToAll()
     if (!core.log.compact(limit, keepBytes)) return
     core.emit({ type: 'compacted', index: logIndex(core.log.baseIndex), term: core.log.baseTerm })

@@ -55,7 +55,7 @@ export class ReadIndex {
     if (this.#rounds.length === 0) this.#startRound()
   }
 
-  /** An entry of our own term may now be committed, so waiting reads can start. */
+  /** Called when the commit index advances. Starts the reads that were waiting for the first commit of this term. */
   onCommit(): void {
     if (this.#rounds.length === 0) this.#startRound()
   }
@@ -70,8 +70,8 @@ export class ReadIndex {
   }
 
   /**
-   * If some reads are still unconfirmed, sends their heartbeat to all followers, including those that were skipped at
-   * first.
+   * Sends the heartbeat that confirms pending reads to all followers, in case the preferred followers are slow to
+   * respond.
    */
   hedge(): void {
     const newest = this.#rounds.at(-1)
@@ -82,7 +82,9 @@ export class ReadIndex {
     return this.#tracker.hasQuorum((progress) => progress.readContext >= context)
   }
 
-  /** After a membership change, the existing responses may already form a majority. */
+  /**
+   * Rechecks pending reads after a membership change, because the responses so far may be a majority of the new voters.
+   */
   onMembership(): void {
     this.#confirm()
   }

@@ -2,9 +2,9 @@ import { assert } from '../../foundation/assert.ts'
 import type { Core, RestoredState } from './core.ts'
 
 /**
- * Reconciles the Raft log with the state machine's storage (the table) at startup. A crash after a snapshot replaced
- * the table but before the log was reset leaves a log that ends before the table or conflicts with it. The log is then
- * discarded in favour of the table.
+ * Reconciles the Raft log with the state machine's storage (the table) at startup. Installing a snapshot replaces the
+ * table first and resets the log second. After a crash between the two steps, the log is behind the table or conflicts
+ * with it, so the log is discarded.
  */
 export function recover(core: Core, restored: RestoredState): void {
   const { log } = core

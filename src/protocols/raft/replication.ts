@@ -195,8 +195,8 @@ export class Replication {
   }
 
   /**
-   * Whether the follower is a new learner with an empty log, which must start from a snapshot even if our log reaches
-   * back to the first entry. It does not know the group's initial membership, and the log records only changes to it.
+   * Whether the follower is a new learner with an empty log. Such a follower needs a snapshot even if our log was never
+   * compacted, because the log records only membership changes, not the group's initial members.
    */
   #needsFoundation(progress: Progress): boolean {
     return progress.isLearner && progress.next === 1 && this.#core.appliedIndex > 0

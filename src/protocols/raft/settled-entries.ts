@@ -5,8 +5,8 @@ const PAGE_ENTRIES = 1_024
 const COLUMNS = 3
 
 /**
- * A fixed-size page of applied log entries, stored in columns instead of objects. `numbers` holds each entry's term,
- * and the offset and length of its data in its buffer.
+ * A fixed-size page of applied log entries, stored in arrays instead of one object per entry. `numbers` holds three
+ * values per entry: the term, and the offset and length of the entry's data within its element of `buffers`.
  */
 interface Page {
   readonly buffers: (ArrayBufferLike | undefined)[]
@@ -16,8 +16,8 @@ interface Page {
 }
 
 /**
- * Compact storage for applied entries, which the log keeps for lagging followers and rarely reads. As two objects per
- * entry they would dominate garbage collection, so an entry object is created only on demand.
+ * Compact storage for applied entries, which the log keeps for lagging followers and rarely reads. Keeping two heap
+ * objects per entry would make garbage collection slow, so entry objects are created only on demand.
  */
 export class SettledEntries {
   readonly #pages: Page[] = []

@@ -50,7 +50,8 @@ export class SnapshotReceiver {
     if (isBusy || index === 0 || index !== core.commitIndex) return false
     core.membership = noMembers
     const meta = { index: logIndex(index), term: core.log.termAt(index)!, membership: core.membership }
-    // No leader sent this snapshot. Marking it with term 0, which is always in the past, suppresses the responses.
+    // This node made the snapshot itself, so there is no leader to respond to. Term 0 is always stale, which suppresses
+    // the responses.
     this.#incoming = { meta, from: id, term: asTerm(0), received: 1, written: 0, lastChunk: 0 }
     this.#writing++
     core.emit({ type: 'write-snapshot', meta, chunk: 0, last: true, bytes })
@@ -69,7 +70,8 @@ export class SnapshotReceiver {
     if (core.isEmptied) {
       if (meta.index <= core.commitIndex) return
     } else if (meta.index <= core.commitIndex || core.log.termAt(meta.index) === meta.term) {
-      // We already have everything in the snapshot, and it proves that those entries are committed.
+      // This node already has every entry that the snapshot covers, so skip the transfer. A snapshot covers only
+      // committed entries, so the commit index can advance.
       core.commitTo(meta.index)
       this.#incoming = undefined
       this.#respondInstalled(meta.index, chunk.from)

@@ -55,7 +55,7 @@ export class SnapshotSender {
     const progress = this.#tracker.get(event.to)
     const transfer = progress?.transfer
     if (progress === undefined || transfer === undefined) return
-    // Ignore any chunk except the one that this transfer is waiting for, because it belongs to an abandoned transfer.
+    // Accept only the chunk that this transfer is waiting for. Any other chunk was read for an abandoned transfer.
     if (event.chunk !== transfer.reading || (transfer.meta ?? event.meta).index !== event.meta.index) return
     if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.log.baseIndex)) {
       // Abort the transfer, because the snapshot is empty or our log no longer has the entries after it. A later
@@ -88,7 +88,8 @@ export class SnapshotSender {
   onResponse(progress: Progress, response: SnapshotResponse): boolean {
     const transfer = progress.transfer
     if (response.installed) {
-      // Even a response to an earlier transfer shows what the follower holds.
+      // Record that the follower has everything up to the snapshot's index. This is true even if the response belongs
+      // to an earlier transfer.
       progress.acknowledge(response.index)
       if (progress.state !== 'snapshot' || progress.match < this.#core.log.baseIndex) return false
       this.end(progress)
@@ -99,8 +100,8 @@ export class SnapshotSender {
     if (response.nextChunk > transfer.acknowledged) transfer.moved = true
     // The acknowledged count can decrease, because a restarted follower loses the chunks it had received.
     transfer.acknowledged = response.nextChunk
-    // Skip ahead if the follower already holds more chunks, from an abandoned transfer. Resume at the last chunk that
-    // it holds, because only reading a chunk shows whether another follows.
+    // Skip the chunks that the follower already has from an abandoned transfer. The newest of them is read again, to
+    // find out whether it is the snapshot's final chunk.
     transfer.requested = Math.max(transfer.requested, response.nextChunk - 1)
     this.#readNextChunks(progress)
     return false
@@ -126,8 +127,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Handles a rejection of the empty append that asks whether the snapshot is installed. The follower is not installing
-   * it, so it has lost the chunks that it had received.
+   * Restarts a snapshot transfer whose chunks the follower has lost. The leader detects this when the follower
+   * acknowledges every chunk, but then rejects the empty append that checks for the installed snapshot.
    */
   onRejected(progress: Progress, index: number): void {
     const transfer = progress.transfer

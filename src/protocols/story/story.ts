@@ -20,11 +20,11 @@ export interface Words {
 export interface StoryNode {
   readonly node: NodeId
   readonly isRunning: boolean
-  /** The node's log of values, or its state in the transaction. */
+  /** The state shown for the node: its log of values, or its transaction state in two- and three-phase commit. */
   readonly has: readonly string[]
 }
 
-/** The events of one moment, and the state after them. */
+/** One step of a narrated simulation: the events at one point in time, and the nodes' state after them. */
 export interface StoryStep {
   readonly atMs: number
   readonly said: Words

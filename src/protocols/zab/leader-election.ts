@@ -2,8 +2,8 @@ import type { NodeId } from '../../foundation/ids.ts'
 import type { Vote } from './message.ts'
 
 /**
- * Zab's leader election (phase 0): the nodes vote for the one with the most recent history. The result need not be
- * right, because the later phases ensure safety.
+ * Zab's leader election (phase 0): the nodes vote for the node with the most recent log. Electing another node is still
+ * safe, because the later phases do not rely on this choice.
  */
 export class LeaderElection {
   readonly round: number

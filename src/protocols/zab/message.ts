@@ -8,14 +8,16 @@ export interface Proposal {
 
 /** A node's durable state. */
 export interface ZabSaved {
-  /** The newest epoch that the node has promised to a leader. */
+  /** The newest epoch that the node has accepted from a prospective leader, promising to ignore older epochs. */
   readonly accepted: number
   /** The epoch of the leader whose history the node has adopted. */
   readonly current: number
   readonly history: readonly Proposal[]
 }
 
-/** A candidate, and how recent its history is. */
+/**
+ * A vote in a leader election. It names a candidate, with the values that show how up to date the candidate's log is.
+ */
 export interface Vote {
   readonly candidate: NodeId
   readonly current: number
@@ -24,7 +26,7 @@ export interface Vote {
 }
 
 export type ZabMessage =
-  /** Phase 0. `isSettled`: the sender has finished its election and follows this candidate. */
+  /** A vote in the leader election (phase 0). `isSettled` means that the sender already follows this candidate. */
   | { readonly type: 'vote'; readonly round: number; readonly vote: Vote; readonly isSettled: boolean }
   /** Phase 1: the sender offers to follow the receiver. */
   | { readonly type: 'follow'; readonly accepted: number }
@@ -40,11 +42,14 @@ export type ZabMessage =
       readonly current: number
       readonly history: readonly Proposal[]
     }
-  /** Phase 2, also sent to a lagging follower: the history that all nodes must adopt. */
+  /**
+   * Carries the leader's whole log, which the receiver must adopt. Sent in phase 2 (synchronization), and later to any
+   * follower that lags.
+   */
   | { readonly type: 'new-leader'; readonly epoch: number; readonly history: readonly Proposal[] }
-  /** Phase 3 of Zab (broadcast). */
+  /** Asks a follower to append `value` at log position `place` (phase 3, broadcast). */
   | { readonly type: 'propose'; readonly epoch: number; readonly place: number; readonly value: string }
-  /** The follower has the leader's history up to this length. */
+  /** A follower's acknowledgement that it has the first `length` entries of the leader's log. */
   | { readonly type: 'has'; readonly epoch: number; readonly length: number }
-  /** The first `count` values are decided. */
+  /** Tells a follower that the first `count` log entries are committed. */
   | { readonly type: 'decided'; readonly epoch: number; readonly count: number }

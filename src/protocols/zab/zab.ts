@@ -24,13 +24,16 @@ interface Leading {
    * values only after that.
    */
   isEstablished: boolean
-  /** Followers, and the newest epoch that each had promised. */
+  /** The nodes that have offered to follow this leader, each with the newest epoch that it had accepted. */
   readonly willing: Map<NodeId, number>
   /** The histories of the nodes that have promised this epoch. */
   readonly promised: Map<NodeId, Pick<ZabSaved, 'current' | 'history'>>
-  /** How much of the history each follower has. */
+  /** The number of log entries that each follower has acknowledged. */
   readonly has: Map<NodeId, number>
-  /** The nodes heard since the last heartbeat, and the number of heartbeat rounds without a majority. */
+  /**
+   * `heard` holds the nodes that have responded since the last heartbeat. `silent` counts the heartbeat rounds in which
+   * no majority responded.
+   */
   heard: Set<NodeId>
   silent: number
 }
@@ -44,8 +47,8 @@ type Role =
 const MISSED_HEARTBEATS_MAX = 4
 
 /**
- * ZAB, ZooKeeper's protocol: each leader has its own epoch, and the followers adopt its history before it appends to
- * it.
+ * Implements Zab, ZooKeeper's replication protocol. Each leader has its own epoch, and makes the followers adopt its
+ * log (history) before appending new values.
  */
 export class Zab implements LogCore<ZabMessage, ZabSaved> {
   readonly #options: ZabOptions
@@ -195,8 +198,8 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
       }
       case 'propose': {
         const { epoch, place, value } = message
-        // Accept no proposal after promising a later epoch, because that epoch's leader relies on the history that was
-        // sent with the promise.
+        // Ignore an old leader's proposal once this node has accepted a later epoch. The node has reported its log to
+        // the new leader, which relies on that log not changing.
         if (epoch !== current || epoch !== accepted || place !== history.length) return []
         const saved = this.#save({ history: [...history, { epoch, value }] })
         return [saved, answer({ type: 'has', epoch, length: place + 1 })]
@@ -221,7 +224,8 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         // The follower has already promised a later epoch than ours, so it cannot follow us. Start a new election,
         // which will produce an epoch above both.
         if (message.accepted > epoch) return this.#startElection()
-        // The follower is already up to date, or a heartbeat will update it.
+        // Do not announce the epoch to a follower that has already joined it. If that follower lags, a heartbeat
+        // updates it.
         if (role.has.has(from)) return []
         return [{ type: 'send', to: from, message: { type: 'new-epoch', epoch } }]
       }
@@ -280,7 +284,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     return [{ type: 'send', to, message: { type: 'new-leader', epoch, history: this.#saved.history } }]
   }
 
-  /** Decides the values that a majority holds. */
+  /** Commits the log entries that a majority has acknowledged, and notifies the followers. */
   #count(role: Leading): Effect[] {
     if (!role.isEstablished) return []
     const lengths = [this.#saved.history.length, ...role.has.values()].sort((left, right) => right - left)

@@ -38,8 +38,8 @@ class UnsyncedDisk implements Disk {
   /** Unsynced changes to directory entries, by path, in the order in which they were made. */
   readonly #changes = new Map<string, NameChange>()
   /**
-   * Paths whose directory entry has been synced but not yet written to the underlying disk. Each waits until the
-   * creation of its parent directory is durable too.
+   * Paths whose directory the program has synced, but whose change is not on the underlying disk yet. A change is held
+   * back while the creation of that directory is itself unsynced.
    */
   readonly #settled = new Set<string>()
   /** Files with open handles or unsynced bytes, by the name that the program sees. */

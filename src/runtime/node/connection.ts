@@ -91,7 +91,10 @@ export class Connection {
     return true
   }
 
-  /** Handles the next bytes of the stream. A socket with `onread` has no `data` events, so its owner calls this. */
+  /**
+   * Decodes bytes received from the socket. If the socket uses the `onread` option, it emits no `data` events, so the
+   * code that created it must call this method.
+   */
   receive(chunk: Buffer): void {
     if (this.#closed) return
     const error = this.#decoder.push(chunk, this.#take)

@@ -30,7 +30,10 @@ async function kill(child: ChildProcess): Promise<void> {
   await exit
 }
 
-/** Runs `code` in another process, which keeps running. `attempt(lock)` prints `held` or the error. */
+/**
+ * Runs `code` in a child process that stays alive afterwards. The code can call `attempt(promise)`, which prints `held`
+ * if locking succeeded, and otherwise the error.
+ */
 async function elsewhere(code: string): Promise<{ readonly said: string; readonly child: ChildProcess }> {
   const module = (path: string): string => JSON.stringify(pathToFileURL(join(import.meta.dirname, path)).href)
   const script = `

@@ -4,9 +4,8 @@ import { lockOnPosix } from './lock/posix-lock.ts'
 import { lockOnWindows } from './lock/windows-lock.ts'
 
 /**
- * Locks a directory against every other process until this one exits, for whatever reason. The kernel holds the lock,
- * so it is never stale, and no file operation of this process releases it. `src/runtime/DESIGN.md` compares the
- * alternatives.
+ * An exclusive lock on a directory. The kernel releases it when this process exits or crashes, so it is never stale. No
+ * file operation of this process can release it by accident. `src/runtime/DESIGN.md` compares the alternatives.
  */
 export class DirectoryLock {
   #unlock: (() => void) | undefined

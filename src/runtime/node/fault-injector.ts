@@ -53,7 +53,7 @@ export class FaultInjector {
     this.#changed()
   }
 
-  /** Delays every outgoing message by `delayMs`, or drops it with `lossProbability`. */
+  /** Delays every outgoing message by `delayMs`, and drops each with probability `lossProbability`. */
   disturb(faults: { readonly delayMs?: number; readonly lossProbability?: number }): void {
     this.#delayMs = faults.delayMs ?? this.#delayMs
     this.#lossProbability = faults.lossProbability ?? this.#lossProbability

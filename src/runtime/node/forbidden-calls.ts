@@ -66,8 +66,8 @@ export class ForbiddenCalls implements StepHooks {
     const patches: Patch[] = []
     const put = (owner: object, key: string, value: unknown): void => {
       const original = Object.getOwnPropertyDescriptor(owner, key)
-      // Skip a non-configurable property, which cannot be patched. That is safe: `getRandomValues` of `node:crypto`
-      // only delegates to a function that is patched elsewhere.
+      // Skip non-configurable properties, which cannot be patched. This affects `getRandomValues` of `node:crypto`,
+      // which is still blocked because it calls another function that is patched.
       if (original?.configurable !== false) patches.push({ owner, key, value, original })
     }
     const close = (owner: object, prefix: string, key: string, replacement: string): void => {

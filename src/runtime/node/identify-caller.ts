@@ -8,8 +8,8 @@ import { nodeOfName, peerNameOf } from './tls.ts'
 const ADMINISTRATOR = 'client'
 
 /**
- * Identifies the peer of a connection by its token, or else by its certificate. `everybody` means full access;
- * `refusal` says why the peer is rejected.
+ * Identifies the peer of a connection by its token, or else by its certificate. Returns the user, or `'everybody'` if
+ * the peer gets full access, or a `refusal` with the reason for rejecting it.
  */
 export function identifyCaller(
   socket: object,

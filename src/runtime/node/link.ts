@@ -12,8 +12,8 @@ const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 /** The timeout for opening a connection and completing its handshake. */
 const GREETING_TIMEOUT_MS = 3_000
 /**
- * When a member dials us, we reopen our outgoing connection to that member if the connection is older than this. A
- * newer connection is kept. Otherwise each reconnect would trigger one on the other side, forever.
+ * The minimum age at which our outgoing connection to a member is reopened when that member dials us. Without a
+ * minimum, each side's reconnect would trigger another on the other side, forever.
  */
 const RENEW_AFTER_MS = 3_000
 
@@ -22,7 +22,10 @@ export interface LinkOptions {
   readonly addresses: readonly string[]
   readonly framing: Framing
   readonly queueBytesMax: number
-  /** True for a link to a member, which is redialed indefinitely. A client's link is redialed by its next send. */
+  /**
+   * Whether the link reconnects automatically, as links between cluster members do. If false, as on a client, it
+   * reconnects only when the next message is sent.
+   */
   readonly persistent: boolean
   /** Undefined for an unencrypted connection. */
   readonly tls: TlsSource | undefined
@@ -176,8 +179,8 @@ export class Link {
       this.#options.queueBytesMax,
       {
         onPayload: (_, payload) => {
-          // Deliver the payload even if this connection has been replaced by a newer one: the peer may have sent
-          // messages on it before that.
+          // Deliver the payload even if a newer connection has replaced this one, so that messages that the peer sent
+          // before the switch are not lost.
           if (isGreeted && this.#state !== 'closed') return this.#options.onPayload(payload)
           this.#onGreeting(connection, payload)
           isGreeted = this.isOpen

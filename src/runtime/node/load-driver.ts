@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { driverError } from '../../foundation/driver-error.ts'
 import { packagesFrom } from './native-package.ts'
 
-/** Loads an optional driver synchronously, for calls that create a database object without awaiting anything. */
+/** Loads an optional database driver package with `require`, so that synchronous functions can use it. */
 export function loadDriverPackage(name: string, purpose: string): object {
   try {
     return createRequire(packagesFrom)(name)

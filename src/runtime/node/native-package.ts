@@ -9,8 +9,8 @@ export const packagesFrom: string = import.meta.url ?? __filename
 const load = createRequire(packagesFrom)
 
 /**
- * Loads a native addon. Bundlers cannot include one, so the import is hidden from them: the package stays in
- * `node_modules`, where a bundled program finds it.
+ * Loads a native addon from `node_modules` at run time. It uses `createRequire` so that bundlers, which cannot bundle
+ * native code, do not see the import.
  */
 export function nativePackage(name: string): unknown {
   try {

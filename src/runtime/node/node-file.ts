@@ -12,10 +12,11 @@ const SYNCED_WRITES = platform === 'linux'
 const settled = Promise.resolve()
 
 /**
- * One open file, with one descriptor for ordinary calls and a second, opened with `O_DSYNC`, that syncs each write.
+ * An open file with two descriptors: an ordinary one, and one opened with `O_DSYNC`, which lets `writeSynced` write and
+ * sync in one system call.
  *
- * An `O_DSYNC` write syncs only its own bytes. So while ordinary writes are unsynced, `writeSynced` makes two system
- * calls instead: a write, then `fdatasync`.
+ * An `O_DSYNC` write does not sync earlier ordinary writes. If any of those are unsynced, `writeSynced` uses an
+ * ordinary write followed by `fdatasync`.
  */
 export class NodeFile implements DiskFile {
   readonly path: string

@@ -131,7 +131,7 @@ describe('a greeting that is refused', () => {
     const one = await node(1)
     one.onMessage(() => {})
     const twin = await node(1)
-    // Misconfigure the second node with ID 1, so that it dials the first one and expects node 2 there.
+    // The second node has wrongly been given ID 1 too. It dials the first node, expecting to find node 2 there.
     twin.setPeers(new Map([[2, one.address!]]))
     await until(() => twin.problems.length > 0)
     expect(twin.problems[0]!.code).toBe('invalid')
@@ -274,7 +274,7 @@ test('mutated real streams end connections, never the node', async () => {
       await once(socket, 'close')
     }),
   )
-  // Every message that arrived was sent unchanged, because each has a checksum.
+  // Checksums reject corrupted frames, so every delivered message must equal one of the originals.
   for (const message of heard) expect(messages.some((sent) => Buffer.from(sent).equals(message))).toBe(true)
   expect(one.problems.length).toBeGreaterThan(100)
   const before = heard.length
@@ -414,7 +414,7 @@ describe('a send queue', () => {
 
 describe('the fault gate', () => {
   test('drops both directions in silence until it is cleared', async () => {
-    // Counts the messages that reach node 1, because a dropped message is visible nowhere else.
+    // Count the frames that node 1 decodes, so that the test can tell when a message has arrived and been dropped.
     let arrived = 0
     const counting: typeof tcpFraming = {
       ...tcpFraming,

@@ -50,13 +50,13 @@ export interface NodeNetworkOptions {
 }
 
 /**
- * Messages over TCP.
+ * Implements `Network` over TCP. Each member dials every other member, so a pair has two connections, and need not
+ * agree on which of two simultaneous dials to keep. When a member restarts, all others redial it at once. A member is
+ * "reachable" if our own dial succeeded.
  *
- * Each member dials every other member, so a pair has two connections. That avoids having to agree on which of two
- * simultaneous dials survives, a restarted member is redialed by all others at once, and "reachable" means that our own
- * dial succeeded. The member with the lower ID sends on the connection that it dialed, and the other responds on the
- * same one. If only one of the two can dial, for example after a member has moved to an unknown address, its connection
- * is used in both directions. So is a client's single connection.
+ * Normally both members send on the connection that the one with the lower ID dialed. If only one can dial, for example
+ * because it has moved to an unknown address, both use its connection. A client has one connection, used in both
+ * directions.
  */
 export class NodeNetwork implements Network {
   readonly faults = new FaultInjector()
@@ -78,8 +78,8 @@ export class NodeNetwork implements Network {
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
   /**
-   * The incoming connection on which to reply to each member with a lower ID than ours. A member has an entry only if
-   * its last message arrived on the connection that it dialed. Replying there lets TCP piggyback ACKs on data.
+   * Maps members with a lower ID than ours to the incoming connection on which their last message arrived, if any. We
+   * reply on the same connection, so that TCP can piggyback ACKs on data.
    */
   readonly #replyConnections = new Map<Endpoint, Connection>()
   /** The members whose disconnection has been reported to the `onMemberConnection` handler. */
@@ -190,7 +190,7 @@ export class NodeNetwork implements Network {
     this.#onMemberConnection = handler
   }
 
-  /** Reports a member as disconnected once both its connections are closed, so no message follows the report. */
+  /** Reports a lost member only once both connections to it are closed, so that no message arrives after the report. */
   #closedBy(member: Endpoint): void {
     if (this.#closed || member > NODE_ID_MAX || this.#lostMembers.has(member)) return
     if (this.#links.get(member)?.isOpen === true || this.#dialedByMembers.has(member)) return
@@ -300,12 +300,12 @@ export class NodeNetwork implements Network {
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
       check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
-      // Stop replying on the incoming connection, which may be dead if the member has changed its address.
+      // Send on this new connection from now on: the incoming one may be dead if the member has changed its address.
       onOpen: () => this.#connectedTo(id),
       onClosedByPeer: () => this.#closedBy(id),
       onPayload: (payload) => {
-        // A member with a lower ID uses our outgoing connection only while the connection that it dialed is down. So
-        // stop replying on that incoming connection, even if it still looks open here.
+        // A member with a lower ID normally sends on the connection that it dialed. This message came on ours instead,
+        // so the member's connection is down, even if it looks open here. Stop replying on it.
         if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },

@@ -10,7 +10,9 @@ import { stderrLogger } from './stderr-logger.ts'
 
 const timers = new IndexedSet<NodeTimer>()
 
-/** The runtime for building blocks such as queues and locks: Node's clock, timers, random numbers and HTTP. */
+/**
+ * The parts of the Node runtime that queues, locks and similar features need: clock, timers, random numbers and HTTP.
+ */
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger

@@ -9,7 +9,7 @@ const RANDOM_BYTES = 1_024
  */
 const DRIFT_MS_MAX = 5
 
-/** The clock, the random ids and the HTTP that a tracer needs. */
+/** Creates a tracer's dependencies on Node: a clock, a random ID generator, and an HTTP client that posts to `url`. */
 export function nodeTracingHost(url: URL, headers: Readonly<Record<string, string>>) {
   let originMs = Date.now() - performance.now()
   let digits = ''
@@ -46,7 +46,8 @@ async function post(url: URL, given: Readonly<Record<string, string>>, body: str
       response.on('error', reject).resume()
       resolve(response.statusCode!)
     })
-    // If a host name has several addresses, the connection error has a code but no message.
+    // Fall back to the error code: Node leaves the message empty if it failed to connect to a host with several
+    // addresses.
     sent.on('error', (error: NodeJS.ErrnoException) => reject(new Error(error.message || error.code)))
     sent.once('timeout', () => sent.destroy(new Error('no response in time')))
     sent.end(body)

@@ -1,7 +1,10 @@
 /** Limits on incoming connections to one port. */
 export interface ConnectionLimits {
   readonly clients: number
-  /** Connections allowed beyond `clients`: for cluster members, and for sending a refusal to excess clients. */
+  /**
+   * The number of extra connections accepted above the `clients` limit, so that cluster members can still connect and
+   * excess clients can be sent a refusal.
+   */
   readonly others: number
 }
 
@@ -12,9 +15,9 @@ const RESERVED_MAX = 512
 const UNLIMITED = 65_536
 
 /**
- * Computes the connection limits for each of a node's two ports, from the open file limit minus the descriptors
- * reserved for the node itself. A node that cannot open its next log file must exit, so unlimited clients could take it
- * down.
+ * Computes the connection limits for each of a node's two ports, from the open file limit minus a reserve for the node
+ * itself. Without limits, clients could use up all file descriptors, and the node would exit on failing to open its
+ * next log file.
  */
 export function connectionLimits(openFilesMax = readOpenFilesMax()): ConnectionLimits {
   const reserved = Math.min(Math.max(Math.floor(openFilesMax / 4), RESERVED_MIN), RESERVED_MAX)

@@ -3,7 +3,8 @@ import type { LogFields, Logger } from '../../foundation/logger.ts'
 
 const WINDOW_MS = 60_000
 /**
- * Maximum log entries per minute for one event name: from one source (such as a worker), and from all sources together.
+ * Rate limits, in log entries per minute with the same event name. The first applies to each source (such as a worker),
+ * the second to all sources together.
  */
 const PER_SOURCE_MAX = 5
 const PER_EVENT_MAX = 30
@@ -45,7 +46,7 @@ export function stderrLogger(write = (text: string): unknown => process.stderr.w
     }
     window.bySource.set(where, count + 1)
     window.written++
-    // Print the stack only for errors other than `DureError`, whose message alone explains the problem.
+    // Print no stack trace for a `DureError`, because its message already explains the problem.
     const hasStack = err instanceof Error && err.name !== 'DureError' && err.stack?.includes('\n') === true
     print(level, hasStack ? `${message}\n${formatErrorDetails(errorDetails(err))}` : message)
   }

@@ -134,8 +134,8 @@ export const tlsOptions = ({ ca, cert, key }: TlsIdentity): SecureContextOptions
 })
 
 /**
- * The TLS options of a server. Clients present a certificate or a token. One with neither is refused after it has sent
- * Dure's own handshake message.
+ * The TLS options of a server. TLS accepts clients without a certificate, because they may authenticate with a token. A
+ * client with neither is refused later, during Dure's own handshake.
  */
 export const serverOptions = (source: TlsSource): TlsOptions => ({
   ...tlsOptions(source.current()),

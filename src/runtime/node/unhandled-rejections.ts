@@ -15,10 +15,7 @@ export class UnhandledRejections {
     process.on('unhandledRejection', this.#listen)
   }
 
-  /**
-   * Stops watching for rejections. It first waits one event-loop iteration, because Node reports them at the end of
-   * one.
-   */
+  /** Stops watching, after one more event-loop iteration in which Node can report any pending unhandled rejections. */
   async stop(): Promise<void> {
     await new Promise<void>((resolve) => breathe(resolve))
     process.off('unhandledRejection', this.#listen)

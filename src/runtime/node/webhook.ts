@@ -16,8 +16,9 @@ interface Counted extends Trouble {
 }
 
 /**
- * Reports trouble to an operator with a JSON POST. Slack, Mattermost and Google Chat display its `text`; `troubles` is
- * for programs. The first trouble is sent at once, and those that follow within a minute are batched into one message.
+ * Creates an `onTrouble` handler that posts alerts to a webhook as JSON. The body has a `text` field, which Slack,
+ * Mattermost and Google Chat display, and a machine-readable `troubles` list. The first alert is sent at once, and
+ * those that follow within a minute are batched into one request.
  *
  * ```ts
  * await orders.subscribe('payment', charge, { onTrouble: webhook('https://hooks.example.com/payments') })
@@ -41,8 +42,8 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     setTimeout(send, THROTTLE_MS).unref()
   }
   return ({ kind, where, error }) => {
-    // Pending reports with the same `name` are merged, keeping only the last error. For a cluster alert, `name`
-    // includes the error text: a node sends each alert only once, so a different alert must not replace it.
+    // Unsent reports with the same `name` are merged, keeping only the last error. Different cluster alerts must not be
+    // merged, because each is raised only once and would be lost. So their `name` includes the error text.
     const name = `${kind} ${where} ${kind === 'cluster' ? error : ''}`
     const count = (waiting.get(name)?.count ?? 0) + 1
     // Reinsert, so that the most recent trouble comes last.

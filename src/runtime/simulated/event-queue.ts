@@ -1,6 +1,6 @@
 import type { EventKind } from './trace.ts'
 
-/** The run of a simulated process, from its start to its crash, to which an event belongs. */
+/** The owner of an event: one run of a simulated process, from its start to its crash. */
 interface EventOwner {
   readonly isDead: boolean
   readonly isPaused: boolean
@@ -9,7 +9,8 @@ interface EventOwner {
 }
 
 /**
- * A scheduled event. `incarnation` is the process run that it belongs to; without one, it belongs to the simulation.
+ * A scheduled event. `incarnation` identifies the run of the process that owns the event, and is undefined for events
+ * of the simulation itself.
  */
 export class SimulationEvent {
   timeUs: number

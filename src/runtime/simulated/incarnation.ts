@@ -1,7 +1,7 @@
 import type { Endpoint } from '../network.ts'
 import type { SimulationEvent } from './event-queue.ts'
 
-/** What the network and the event loop need to know about a process. */
+/** The identity of a simulated process, as used by the simulated network and event loop. */
 export interface ProcessIdentity {
   readonly name: string
   readonly number: number
@@ -58,7 +58,7 @@ export interface Connection {
   isOpen: boolean
 }
 
-/** A client's link to an address: at most one connection, opened by its next send. */
+/** A client's link to one node. It holds at most one connection; if there is none, the client's next send opens one. */
 export interface ClientLink {
   readonly endpoint: Endpoint
   readonly nodeId: number

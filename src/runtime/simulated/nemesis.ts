@@ -38,8 +38,8 @@ interface NemesisHost extends Pick<Scheduler, 'faults' | 'record'> {
 }
 
 /**
- * Injects the plan's faults into processes, links and clocks until its time is up. Then it heals all faults and
- * restarts the processes it stopped, so that liveness can be checked.
+ * The simulation's random fault injector. During the fault phase, it injects process, network and clock faults as the
+ * `FaultPlan` specifies. Then it heals all faults and restarts crashed processes, so that liveness can be checked.
  */
 export class Nemesis {
   readonly counts: NemesisCounts = { crashes: 0, pauses: 0, partitions: 0, clogs: 0, clockJumps: 0 }
@@ -101,7 +101,7 @@ export class Nemesis {
     if (victim !== undefined) this.#crashOne(victim, forMs)
   }
 
-  /** Schedules an extra crash, at a moment that random timing would rarely hit. */
+  /** Crashes the process after `delayMs`. It lets the caller target a moment that random crashes would rarely hit. */
   crashSoon(process: SimulatedProcess, delayMs: number): void {
     this.#world.after(delayMs, () => {
       if (this.#isOver || !process.isRunning || process.isPaused || !this.#mayDisturbOneMore) return

@@ -68,7 +68,7 @@ describe('links', () => {
   const three = (): { world: Simulation; nodes: ReturnType<typeof listener>[]; tell: () => string[] } => {
     const world = new Simulation({ seed: 2 })
     const nodes = [1, 2, 3, 4, 5].map((id) => listener(world, id))
-    /** Every node sends to every other; returns which messages arrived. */
+    /** Sends a message from every node to every other. Returns, for each node, the senders whose message arrived. */
     const tell = (): string[] => {
       for (const node of nodes) {
         node.heard.length = 0

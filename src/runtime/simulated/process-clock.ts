@@ -42,7 +42,7 @@ export class ProcessClock {
     this.jump(this.#random.between(-mostMs, mostMs))
   }
 
-  /** Converts a duration on this clock to virtual time, rounding up so that it is never too short. */
+  /** Converts a duration on this process's drifting clock to microseconds of simulation time, rounding up. */
   worldUs(localMs: number): number {
     return Math.max(0, Math.ceil((localMs * 1_000) / this.#rate + 0.001))
   }

@@ -3,7 +3,10 @@ import type { FaultPlan } from './faults.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { EventKind } from './trace.ts'
 
-/** Virtual time, the event queue and the trace, as the clocks, disks and network of a `Simulation` use them. */
+/**
+ * The interface through which simulated clocks, disks and the network read virtual time, schedule events and write to
+ * the trace. `Simulation` implements it.
+ */
 export interface Scheduler {
   readonly nowUs: number
   /** The faults that may be injected now. */

@@ -25,7 +25,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: 'sync' as const }) },
 )
 
-/** The reference model of a file. */
+/** Applies one operation to a plain byte array, which serves as the reference model of the file. */
 function applyTo(model: Uint8Array, step: Step): Uint8Array {
   switch (step.kind) {
     case 'write': {

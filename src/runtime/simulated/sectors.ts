@@ -19,12 +19,12 @@ interface Generation {
 }
 
 /**
- * The bytes of one file on a simulated disk with a write cache: the pages as the process sees them, and the previous
- * content of each unsynced sector.
+ * The content of one file on a simulated disk with a write cache. It holds the current bytes, and the previous bytes of
+ * each unsynced sector, so that a crash can restore them.
  *
- * The changes between the starts of two syncs form a generation. If a sync succeeds, its generation and all earlier
- * ones are durable. If it fails, they can never become durable, even if later syncs succeed, because the operating
- * system has dropped them from its cache.
+ * The changes between the starts of two syncs form a generation. A successful sync makes its generation and all earlier
+ * ones durable. The exception is changes covered by a failed sync: no later sync makes those durable, because a real
+ * operating system drops them from its cache.
  */
 export class Sectors {
   sizeBytes = 0
@@ -102,7 +102,7 @@ export class Sectors {
     if (this.#pages[number] !== undefined) this.#page(number)[offset % PAGE_BYTES]! ^= 1 << bit
   }
 
-  /** Starts a sync. Returns the number to pass to `synced` or `syncFailed`. */
+  /** Starts a sync. Returns a number that identifies the changes it covers, to pass to `synced` or `syncFailed`. */
   seal(): number {
     const open = this.#generations.at(-1)!
     if (isEmpty(open)) return open.number - 1

@@ -11,7 +11,7 @@ import { Simulation } from './simulation.ts'
 export interface SimulateOptions {
   /** The one seed to run, for example to replay a failure. */
   readonly seed?: number
-  /** The seeds to run in sequence, or their count starting from seed 1 (default 1). */
+  /** A list of seeds to run in sequence, or a number n to run seeds 1 to n (default 1). */
   readonly seeds?: number | readonly number[]
   /** The length of the fault phase in virtual time (default 10,000 ms). The scenario may end earlier or later. */
   readonly durationMs?: number
@@ -130,7 +130,7 @@ async function runSeed(
   try {
     await simulation.runAwaiting(over, { withinMs: limitMs }, doors)
   } catch (error) {
-    // Add the seed and the last events to the error. It is often caused by a call to a blocked nondeterministic API.
+    // Wrap the error, such as one from a forbidden `Date.now` call, with the seed and the last events.
     throw simulation.failure(error)
   } finally {
     await rejections.stop()

@@ -25,8 +25,9 @@ interface DirectTarget {
 }
 
 /**
- * Simulates `O_DIRECT` on one disk. The seed decides whether the disk supports it, and when a write is refused or
- * short. These cases occur regardless of the `FaultPlan`, because `BlockAppender` must hide them from its caller.
+ * Simulates `O_DIRECT` on one disk. The seed decides whether the disk supports it, and which writes are rejected or
+ * only partly written. This happens even with faults off, because `BlockAppender` must handle these cases without its
+ * caller noticing.
  */
 export class SimulatedDirectIo {
   readonly #random: SeededRandom

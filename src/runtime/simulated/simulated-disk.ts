@@ -123,7 +123,7 @@ export class SimulatedDisk {
     return this.#random.integer(min, max)
   }
 
-  /** Completes a disk request after a random latency, by calling `work`, which determines the outcome at that time. */
+  /** Calls `work` after a random disk latency, plus the transfer time for `sizeBytes` and any remaining stall. */
   later(incarnation: Incarnation, latency: Span, sizeBytes: number, work: () => void): void {
     if (incarnation.isDead) return
     const takesUs =

@@ -47,8 +47,8 @@ export class SimulatedFile implements DiskFile {
     this.#incarnation = incarnation
     this.#disk = disk
     this.#direct = directIo?.open({
-      // Ignore a disk-full error here. `put` only simulates a short write, and the fallback write after it reports the
-      // error.
+      // `put` simulates a partial direct write. It can ignore a disk-full error, because the write is then repeated as
+      // an ordinary write, which reports the error.
       put: (offsetBytes, bytes) => void this.#put(offsetBytes, bytes),
       writeSynced: (offsetBytes, bytes, done) => this.#writeAndSync(offsetBytes, bytes, done),
     })

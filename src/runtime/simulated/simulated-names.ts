@@ -16,8 +16,8 @@ export class SimulatedNames {
   #visible = new Map<string, Sectors>()
   #durable = new Map<string, Sectors>()
   /**
-   * The existing directories. They are durable at once, because losing one would test nothing more than losing its
-   * files.
+   * The existing directories. A crash never loses a directory, because simulating the loss of its files already covers
+   * that case.
    */
   readonly directories = new Set<string>([''])
   #pending: Change[] = []
@@ -66,7 +66,10 @@ export class SimulatedNames {
     })
   }
 
-  /** Simulates a crash, which loses some changes unless `lose` is false. Returns whether any were lost. */
+  /**
+   * Simulates a crash. If `lose` is true, a random number of the newest unsynced directory changes are lost. Returns
+   * whether any were.
+   */
   settle(random: SeededRandom, lose: boolean): boolean {
     const kept = lose ? random.integer(0, this.#pending.length) : this.#pending.length
     const isLost = kept < this.#pending.length

@@ -364,7 +364,7 @@ function reconnect(to: Incarnation, member: number): void {
   if (to.lostMembers.delete(member)) to.onMemberConnection?.(endpoint(member), true)
 }
 
-/** As with real sockets, a node is reachable if its address is known or it has dialed us. */
+/** Whether a process can send to `node`: it knows the node's address, or has received a message from the node. */
 function knows({ peers, heardFrom }: Incarnation, node: number): boolean {
   if (peers === undefined || heardFrom.has(node)) return true
   return peers.get(node)?.includes(`node/${node}`) ?? false

@@ -13,13 +13,13 @@ import type { Scheduler } from './scheduler.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 
 /**
- * The maximum duration of a simulated event-loop iteration. A `soon` callback runs after it, and so batches the
- * messages that arrive meanwhile.
+ * The maximum delay of a `Runtime.soon` callback. It simulates the rest of an event-loop iteration, during which more
+ * messages can arrive and be batched.
  */
 const TURN_US_MAX = 40
 /**
- * The probability that a started process honors the `isQuiet` hint of `soon`, and runs the callback right after the
- * current event, as the Node runtime does. Other processes ignore the hint, and so batch more messages.
+ * The share of process starts in which `soon` runs its callback right after the current event if the caller passes
+ * `isQuiet`, as on Node. In the others, `soon` always waits, so that more messages are batched.
  */
 const QUIET_PATH_PROBABILITY = 0.75
 

@@ -5,7 +5,10 @@ import type { SimulatedNetwork } from './simulated-network.ts'
 import type { ProcessOptions, SimulatedProcess } from './simulated-process.ts'
 import type { Simulation } from './simulation.ts'
 
-/** The simulation as a scenario sees it: services instead of processes, promises instead of callbacks. */
+/**
+ * The API that a test scenario receives. It wraps `Simulation` with promises, and runs the user's services in simulated
+ * processes.
+ */
 export class SimulatedWorld {
   /** The underlying simulation, for injecting faults manually and scheduling events. */
   readonly simulation: Simulation

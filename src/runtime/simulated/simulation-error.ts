@@ -6,12 +6,12 @@ export interface SimulationErrorOptions {
   readonly cause: unknown
 }
 
-/** A failed run, with everything needed to replay it. */
+/** The error thrown when a simulation fails. It holds everything needed to replay the run. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError'
   readonly seed: number
   readonly virtualTimeMs: number
-  /** The last events as text, a column for each process. */
+  /** A text diagram of the last events before the failure, with one column for each process. */
   readonly picture: string
   readonly replay: string
 

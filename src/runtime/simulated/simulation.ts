@@ -287,7 +287,7 @@ export class Simulation {
 
   // Failure reporting.
 
-  /** The last events as text, a column for each process. */
+  /** Draws a text diagram of the most recent events, with one column for each process. */
   picture(): string {
     return drawSpaceTimeDiagram(
       this.#trace.milestones(),

@@ -30,8 +30,8 @@ export interface TracedEvent {
 }
 
 /**
- * How many milestones are kept for a failure's diagram. Milestones are rare events, such as starts, crashes and pauses,
- * that explain much later behaviour.
+ * The maximum number of milestones (rare events such as starts, crashes and pauses) kept for the failure diagram. They
+ * are kept apart from the recent events, because their effects can appear much later.
  */
 const MILESTONES_MAX = 24
 

@@ -6,8 +6,8 @@ const TIMEOUT_MS = 5_000
 const POST = `fetch(...JSON.parse(require('fs').readFileSync(0, 'utf8'))).then(() => process.exit())`
 
 /**
- * Makes one attempt to report to the webhook why this node is stopping. A child process sends the request while this
- * one blocks, because a node with corrupt data or a broken disk must not serve another request.
+ * Tells the webhook why this node is stopping, with no retry. The request is sent synchronously, through a child
+ * process, so that a node with corrupt data or a broken disk serves no requests in the meantime.
  */
 export function sendFatalAlert(url: URL, trouble: Trouble): void {
   const input = JSON.stringify(requestOf(url, [{ ...trouble, count: 1 }]))

@@ -7,12 +7,12 @@ import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 const POLL_MS = 5_000
 /** A problem must last this long before it is reported, so that elections and restarts cause no alerts. */
 const DURATION_MS_MIN = 15_000
-/** The pause between two counts of dead letters, as a multiple of the last count's duration. It limits the load. */
+/** After counting dead letters, the node waits this many times as long as the count took, to limit the load. */
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 60_000
 /**
- * Dead letters are counted again after this time even if the Raft log has not advanced, because the previous count may
- * have found nothing only because its reads failed.
+ * How often dead letters are recounted while the store is unchanged. The recount corrects an earlier count that missed
+ * dead letters because its reads failed.
  */
 const RECOUNT_MS = 300_000
 
@@ -44,7 +44,10 @@ export class NodeAlerts {
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead-letter count of each queue and consumer group at the last poll. */
   #deadLetters: ReadonlyMap<string, number> = new Map()
-  /** The Raft applied index and the time of the last dead-letter count, and the earliest time for the next count. */
+  /**
+   * `index` (the Raft applied index) and `atMs` record when dead letters were last counted. `restsUntilMs` is the
+   * earliest time for the next count.
+   */
   #counted = { index: -1, atMs: 0, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false

@@ -92,7 +92,7 @@ async function compare(
   )
 }
 
-/** The body of the transaction, which performs the operations of the commit request. */
+/** Performs the operations of a commit request inside the transaction `tx`. */
 async function stage(
   dure: Dure,
   tx: Tx,

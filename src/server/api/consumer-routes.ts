@@ -68,8 +68,8 @@ const results = z.object({
 })
 
 /**
- * Applies an action to each delivered event, which succeeds or fails on its own. A permission error fails the whole
- * request.
+ * Calls `apply` for each delivered event, and reports success or failure per event. A permission error fails the whole
+ * request instead.
  */
 async function forEach<Item extends { readonly receipt: string }>(
   items: readonly Item[],

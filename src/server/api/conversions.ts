@@ -25,7 +25,7 @@ export const snakeCased = <Fields extends object>(
     ]),
   ) as never
 
-/** The beginning of a value as JSON, which ends with `…` if it is truncated. */
+/** Returns a value as JSON for a preview. Long JSON is truncated and ends with `…`. */
 export function previewOf(value: unknown): string | undefined {
   const json = JSON.stringify(value) as string | undefined
   if (json === undefined || json.length <= PREVIEW_CHARACTERS_MAX) return json

@@ -39,9 +39,10 @@ interface Recorded<Result> {
 }
 
 /**
- * Runs a transaction at most once for each idempotency key, and refuses a different request that reuses a key. The
- * `transact` callback must call `dure.transact` with `key` as its idempotency key, and the transaction's function must
- * return `record(result)`.
+ * Runs a transaction at most once per idempotency key, and refuses a different request that reuses the key.
+ *
+ * The `transact` callback receives `key` and `record`. It must pass `key` to `dure.transact` as the idempotency key,
+ * and return `record(result)` from inside the transaction.
  */
 export async function transactOnce<Result>(
   { idempotencyKey, scope, body }: KeyedRequest,

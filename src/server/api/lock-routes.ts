@@ -17,7 +17,7 @@ const params = z.strictObject({
   lock: lockName.meta({ description: 'The name of the lock, percent-encoded. At most 512 bytes.' }),
 })
 
-/** The schema with which a `POST /v1/commit` request refers to a lock that was acquired over HTTP. */
+/** Identifies a held lock in a `POST /v1/commit` request, by its name and the token returned when it was acquired. */
 export const heldLock = z.strictObject({ lock: lockName, token })
 
 const contender = z.object({ by: z.string(), since_at_ms: z.number() })

@@ -11,8 +11,8 @@ export interface Operation {
 }
 
 /**
- * Builds the description of a request that the authorization check receives. Including the query parameters is safe:
- * routes refuse unknown ones, so a caller cannot add one to mislead the check.
+ * Describes a request for the authorization check. A caller cannot mislead that check with an extra query parameter,
+ * because routes reject unknown parameters.
  */
 export const operationOf = (id: string, access: Access, c: Context): Operation => ({
   id,

@@ -9,7 +9,7 @@ const pauseState = z.object({ paused: z.boolean() })
 
 /** Limits the rows that are read to count a queue's jobs. The limit applies to each queue and each kind of row. */
 const counting = { limit: 10_000, pageSize: 1_000 }
-/** A page of the queue list ends early once this many jobs have been counted for it. */
+/** A page of the queue list ends early once its queues have this many jobs in total, to limit the cost of counting. */
 const PAGE_JOBS_MAX = 30_000
 
 const queueSummary = z.object({

@@ -22,8 +22,8 @@ export interface RouteRequest<Params, Query, Body> {
    */
   readonly overview: Dure
   /**
-   * The user name that the host application's `authorize` callback returned. On a cluster node, `dure` is already
-   * restricted to that user.
+   * The caller's user name, as returned by the application's `authorize` callback. Undefined on a cluster node, where
+   * the `dure` client itself is restricted to the user.
    */
   readonly user: string | undefined
   readonly params: Params
@@ -66,7 +66,7 @@ export interface Route<
   handle(request: RouteRequest<z.output<Params>, z.output<Query>, z.output<Body>>): Promise<z.output<Result>>
 }
 
-/** Infers the types of a route's handler from its schemas. */
+/** Defines a route. It returns its argument, and exists so that the handler's types are inferred from the schemas. */
 export const route = <
   Params extends z.ZodObject,
   Query extends z.ZodObject,

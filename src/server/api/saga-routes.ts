@@ -232,8 +232,8 @@ export const sagaRoutes: readonly Route[] = [
     response: z.object({ sent: z.literal(true) }),
     async handle({ dure, user, params, body, call, idempotencyKey }) {
       const scope = ['signal', user, params.saga, params.id]
-      // Record the idempotency key with the transaction too. The saga run deduplicates signals itself, but forgets
-      // their keys when it ends.
+      // Deduplicate the request at the transaction level. The saga also deduplicates signals, but only until it ends,
+      // so it would not recognize a later retry.
       await transactOnce<null>({ idempotencyKey, scope, body }, (key, record) =>
         dure.transact(
           (tx) => {

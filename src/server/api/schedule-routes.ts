@@ -148,7 +148,7 @@ async function readDetails(
 }
 
 /**
- * Yields queue names for paging through schedules: `first`, which may have more schedules, then the queues after it.
+ * Yields the queues to scan for a page of schedules. It starts at `first`, the queue in which the previous page ended.
  */
 async function* queuesFrom(dure: Dure, first: string | undefined, call: CallOptions): AsyncGenerator<string> {
   if (first !== undefined) yield first

@@ -105,7 +105,10 @@ export type DeadEvent = z.output<typeof deadEvent>
 export const topicWithKey = (dure: Dure, name: string, key: string | undefined): Topic<unknown> =>
   dure.topic(name, key === undefined ? {} : { key: () => key })
 
-/** Refuses a topic that is stored in Kafka, because an event published to the store would never reach its consumers. */
+/**
+ * Throws `unsupported` if the topic is in Kafka and this server is not connected to Kafka. An event published here
+ * would go to Dure's own store, and never reach the topic's consumers.
+ */
 export async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
   throw new DureError(

@@ -9,7 +9,7 @@ const STATE_CODES: readonly ErrorCode[] = [
   'undone',
 ]
 
-/** Waits until a job or a saga has ended in any way, or for `waitMs`. */
+/** Waits at most `waitMs` for a job or saga to finish, successfully or not. */
 export async function waitForEnd(
   handle: { result(options: AwaitOptions): Promise<unknown> },
   waitMs: number,

@@ -15,10 +15,7 @@ const MINUTE_MS = 60_000
 const CHARACTERS_MAX = 300
 const RETENTION_MS = 30 * 24 * 60 * 60_000
 
-/**
- * Records administrative actions and refused requests, both in the store, where all nodes have them, and in this
- * node's log.
- */
+/** Records administrative actions and refused requests in two places: the replicated store, and this node's log. */
 export class AuditLog {
   readonly #runtime: Pick<Runtime, 'clock' | 'timer'>
   readonly #store: KeyValueStore

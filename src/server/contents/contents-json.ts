@@ -76,7 +76,10 @@ export interface Contents {
     readonly processes: readonly { readonly url: string; readonly by: string; readonly since: number }[]
     /** The open or half-open circuit breakers of the processes that call this service. */
     readonly breakers: readonly {
-      /** The URL and route that the breaker protects. Both are undefined for a standalone resilience policy. */
+      /**
+       * The URL and route that the circuit breaker protects. Undefined if the breaker belongs to a resilience policy
+       * that is used without an HTTP client.
+       */
       readonly url: string | undefined
       readonly route: string | undefined
       readonly state: BreakerState

@@ -29,18 +29,18 @@ export interface ContentsQuery<Kind extends ContentsKind> {
 
 const PAGE_SIZE = 100
 /**
- * The maximum rows read for one queue or consumer group, and for the waiters of all locks. They are low because an open
- * dashboard repeats these reads on every poll.
+ * Limits on the rows read per queue or consumer group (`ROWS_MAX`), and for all locks together (`LOCK_ROWS_MAX`). They
+ * are low because an open dashboard repeats these reads on every poll.
  */
 const ROWS_MAX = 500
 const LOCK_ROWS_MAX = 5_000
 /**
- * The page size for range reads of queue rows. It is enough to list a page of short queues, but small, because the node
- * reads a whole page even if only a few of its rows are used.
+ * The number of rows fetched per range read when listing queues. One read can cover many short queues. A larger value
+ * would waste work, because the node reads all the rows even if few are used.
  */
 const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
-/** Eventual reads, so that a node without a leader still shows its data. */
+/** Use eventually consistent reads, so that a node can show its data even while the cluster has no leader. */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
 /**
@@ -79,7 +79,9 @@ export async function readContents<Kind extends ContentsKind>(
   return { items: await Promise.all(page.map(({ load }) => load())), hasMore }
 }
 
-/** The lists whose reader starts directly at the `after` cursor. The other readers start at the first item. */
+/**
+ * The kinds of list whose reader seeks directly to the `after` pagination cursor, instead of scanning from the start.
+ */
 const seekingKinds: ReadonlySet<ContentsKind> = new Set(['queues'])
 
 const readers: Readers = {

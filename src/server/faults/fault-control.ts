@@ -16,7 +16,10 @@ export interface FaultControl {
   readonly diskStallMs: number
   /** Blocks exactly these nodes, replacing the previous list. */
   block(nodeIds: readonly number[]): void
-  /** Drops incoming messages from these nodes. This and the following methods replace their previous setting. */
+  /**
+   * Drops incoming messages from these nodes, replacing the previous list. Each setter below also replaces its old
+   * value.
+   */
   deafen(nodeIds: readonly number[]): void
   mute(nodeIds: readonly number[]): void
   disturbPeers(disturbance: PeerDisturbance): void

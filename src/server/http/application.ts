@@ -57,8 +57,8 @@ export function createApplication(
   application.use(refuseCrossSiteRequests(dependencies.hostNames))
   if (refusal !== undefined) application.use(requireRole(refusal))
   application.use((c, next) => {
-    // Skip a restricted user's request that goes through the store, because the store writes its own audit record,
-    // which includes the outcome.
+    // Audit administrative requests, except those that a restricted user makes through the store. The store audits
+    // those itself, with their outcome.
     const isNotedThere = refusal !== undefined && isForUsers(c.req.path)
     if (isAdminRequest(c.req.method, c.req.path) && !isNotedThere)
       dependencies.noted?.(`${c.req.method} ${c.req.path}`)

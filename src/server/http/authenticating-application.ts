@@ -97,7 +97,8 @@ export class AuthenticatingApplication {
     for (const [key, { store, isKnown }] of this.#users) {
       if (isKnown()) continue
       this.#users.delete(key)
-      // Close the client with no grace period: the store already refuses all requests of a user who is no longer valid.
+      // Close the user's client without waiting for pending work. The credential is no longer valid, so the store would
+      // refuse that work anyway.
       void this.#clients.release(store, 0)
     }
   }
@@ -112,8 +113,8 @@ const AUTHORIZATION = /^(Bearer|Basic) +(\S+) *$/i
 function parseToken(request: Request): string | undefined {
   const [, scheme, shown] = AUTHORIZATION.exec(request.headers.get('authorization') ?? '') ?? []
   if (scheme?.toLowerCase() !== 'basic') return shown
-  // Match loosely, so that a damaged token is refused rather than ignored: on loopback, a request without a token has
-  // full access.
+  // Match only the token's prefix, so that a damaged token is refused instead of being treated as absent. On loopback,
+  // a request without a token would get full access.
   return Buffer.from(shown!, 'base64')
     .toString()
     .split(':')

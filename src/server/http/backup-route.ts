@@ -13,9 +13,9 @@ const TIMEOUT_MS = 5_000
 const defaultRateFloor: BackupRateFloor = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 
 /**
- * `/v1/backup`: streams all writes that were acknowledged before the request as one file
- * (`cluster/storage/snapshot/backup-format.ts`), with backpressure from the connection. An incomplete backup can be
- * recognized by its missing trailer.
+ * `/v1/backup`: streams a backup file, with backpressure. The backup includes every write acknowledged before the
+ * request. The file ends with a trailer, so a truncated download can be detected
+ * (`cluster/storage/snapshot/backup-format.ts`).
  */
 export function backupRoute({
   node,

@@ -5,9 +5,9 @@ import type { RouteDependencies } from './environment.ts'
 import type { NodeClients } from './node-clients.ts'
 
 /**
- * Serves the HTTP API for queues, topics and the other building blocks on a node. A user's requests run on a store that
- * enforces that user's roles and rate limits. The only exception is the viewer role, which has no key permissions but
- * may use every `view` route.
+ * Serves the HTTP API for queues, topics and the other building blocks on a node. Requests normally use a store that
+ * enforces the user's roles and rate limits. A viewer's requests to `view` routes use an unrestricted store instead,
+ * because viewers may see all statistics but have no permission to read the underlying keys.
  */
 export function blockRoutes(dependencies: RouteDependencies, clients: NodeClients): Hono {
   const { store, overview = store, isViewer, refusal, noted, stopping } = dependencies

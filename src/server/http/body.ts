@@ -7,8 +7,8 @@ export async function readBody(c: Context<NodeEnv>): Promise<Uint8Array> {
   try {
     return new Uint8Array(await c.req.arrayBuffer())
   } catch (cause) {
-    // Rethrow unless the client disconnected. In particular, the body size middleware must receive its own error to
-    // respond to an oversized request.
+    // Only a client disconnect becomes `aborted`. Other errors are rethrown unchanged, so that the body size middleware
+    // can still catch its own error for an oversized request.
     if (!c.env.incoming.destroyed || c.env.incoming.complete) throw cause
     throw new DureError('aborted', 'the request ended before its body was complete: nothing was done', {
       cause,

@@ -47,8 +47,8 @@ export const contentsQuery = z.strictObject({
 })
 
 /**
- * The lists that are read with the user's own permissions instead of the node's. The viewer role may see a store's
- * contents, but not its users or audit log.
+ * The lists that are read with the user's permissions, so that a user with only the viewer role cannot see them. All
+ * other lists are read with the node's unrestricted access.
  */
 const ownKinds: readonly ContentsKind[] = ['users', 'audit']
 
@@ -80,8 +80,8 @@ export function contentsRoute({
     }
     const { body, tag, readAtMs } = await responses.get(JSON.stringify(query), read, { isFresh })
     c.header('etag', tag)
-    // The dashboard needs the response's age, because it stops polling once it has a response that is newer than the
-    // last write.
+    // Report how old the cached response is. After a write, the dashboard keeps polling until it gets a response that
+    // was computed after that write.
     c.header('age', String(Math.ceil((askedAtMs - readAtMs) / 1_000)))
     if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
     return c.body(body, 200, { 'content-type': 'application/json' })

@@ -43,11 +43,12 @@ function refusalReason(c: Context<NodeEnv>, ours: ReadonlySet<string>): string |
 }
 
 /**
- * Checks for cross-site request forgery on routes that are mounted in an application, whose host names are unknown and
- * whose users may have a session cookie. Returns why the request is refused, or undefined if it is allowed.
+ * Checks for cross-site request forgery when the routes are mounted in a user's application. There, the valid host
+ * names are unknown, and requests may carry a session cookie. Returns the reason for refusing the request, or
+ * undefined.
  *
- * A proxy may replace `Host`, so `Sec-Fetch-Site` decides if it is present. Browsers omit it on plain HTTP, but still
- * send `Origin` with every state-changing request.
+ * `Sec-Fetch-Site` is used when present, because a proxy may replace `Host`. On plain HTTP, browsers omit that header,
+ * so the check uses `Origin`, which they send with every state-changing request.
  */
 export function crossSiteRefusal(c: Context, origins: readonly string[]): string | undefined {
   const site = c.req.header('sec-fetch-site')

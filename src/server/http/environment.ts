@@ -22,13 +22,13 @@ import type { TraceIntake } from '../traces/trace-intake.ts'
  * reuse of freed storage pages, so the data file grows meanwhile.
  */
 export interface BackupRateFloor {
-  /** The time that every download is allowed, whatever its size. */
+  /** The base time limit of a backup download, whatever its size. */
   readonly graceMs: number
-  /** The download is allowed one more second each time this many bytes have been sent. */
+  /** The minimum download rate. Each time this many bytes are sent, the time limit grows by one second. */
   readonly bytesPerSecondMin: number
 }
 
-/** The node as its HTTP server sees it. */
+/** The methods of a cluster node that its HTTP server calls. */
 export interface ServedNode {
   status(): NodeStatus
   metrics(): readonly Metric[]
@@ -70,8 +70,8 @@ export interface RouteDependencies {
   readonly leases: ServedLeases
   readonly members: ServedMembers
   /**
-   * An unrestricted store for metrics and dashboard lists, set if `store` is restricted to a user. It is needed because
-   * the viewer role may monitor all data.
+   * An unrestricted store, set if `store` is restricted to a user. Metrics and dashboard lists are read from it,
+   * because viewers may see those without permission to read the underlying keys.
    */
   readonly overview?: KeyValueStore
   /** Controls fault injection. Undefined on a node that was not started with `--allow-faults`. */

@@ -2,12 +2,12 @@ import type { Context } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import type { Problem } from './problem.ts'
 
-/** Responses to requests that are rejected before they reach the store, so their outcome is always `failed`. */
+/** Responds with 404. Every response in this file has the outcome `failed`, meaning that nothing was applied. */
 export const respondNotFound = (c: Context, message: string) => respond(c, 404, 'not-found', message)
 
 export const respondForbidden = (c: Context, message: string) => respond(c, 403, 'forbidden', message)
 
-/** Closes the connection, so that the rest of the body is not read. */
+/** Responds with 413, and closes the connection so that the rest of the request body need not be read. */
 export function respondTooLarge(c: Context, message: string) {
   c.header('connection', 'close')
   return respond(c, 413, 'too-large', message)

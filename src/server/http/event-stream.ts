@@ -25,8 +25,8 @@ export const isEventSource = ({ headers }: Request): boolean =>
   headers.get('accept')?.includes('text/event-stream') === true
 
 /**
- * The event stream body for a watch that could not start: a retry interval and an error event. A browser's
- * `EventSource` reconnects after this, whereas it never reconnects after a status other than 200.
+ * Builds the response body for a watch that could not start: a retry interval and an error event. The error is sent as
+ * an event with status 200, because a browser's `EventSource` never reconnects after any other status.
  */
 export const retryEvent = (error: unknown): string => `retry: ${RETRY_MS}\n\n${errorEvent(error)}`
 

@@ -10,9 +10,9 @@ import { toProblem } from './problem.ts'
 const WARN_INTERVAL_MS = 60_000
 
 /**
- * Handles connections beyond the limit. Each gets one response and is then closed. API requests are refused, but
- * status and health routes are served, so that the node is not considered dead. Beyond a second limit, Node drops
- * connections itself.
+ * Handles HTTP connections above the `clients` limit. Each gets one response and is then closed. API requests are
+ * refused, but status and health checks are served, so that the node is not considered dead. Above `clients + others`,
+ * Node.js drops connections without a response.
  */
 export class ExcessConnections {
   readonly #excess = new WeakSet<Socket>()

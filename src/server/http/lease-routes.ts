@@ -13,8 +13,9 @@ const PATH = '/v1/leases'
 export const leaseBody = z.strictObject({ ttl_ms: z.int().min(limits.ttlMsMin).max(limits.ttlMsMax) })
 
 /**
- * `/v1/leases`: leases that the HTTP client renews itself, about three times per `ttl_ms`. If it stops, the lease's
- * keys are deleted after that time. A lease whose grant response was lost simply expires.
+ * `/v1/leases`: grants, renews and releases leases. The client should renew a lease about three times per `ttl_ms`.
+ * After `ttl_ms` without a renewal, the lease expires and its keys are deleted. This also cleans up a lease whose grant
+ * response was lost.
  */
 export function leaseRoutes({ leases }: RouteDependencies): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()

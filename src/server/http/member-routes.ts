@@ -53,7 +53,8 @@ export function memberRoutes({ node, members }: RouteDependencies): Hono<NodeEnv
       const { node_id, peer_address, http_address } = body
       const member = { node: node_id, peerAddress: peer_address, httpAddress: http_address }
       await members.add(member, timeoutOf(timeout_ms))
-      // Report the member's actual role: it may have been added before, which is not an error, and promoted since.
+      // Look up the role instead of assuming `learner`: adding is idempotent, so the member may already exist as a
+      // voter.
       const role = node.status().members.find((known) => known.node_id === node_id)?.role ?? 'learner'
       return c.json({ node_id, role, peer_address, http_address })
     },

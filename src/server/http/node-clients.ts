@@ -31,7 +31,8 @@ export class NodeClients {
     const dure = this.#clients.get(store)
     if (dure === undefined) return
     this.#clients.delete(store)
-    // The node still needs its own store after the HTTP server has stopped, so only the workers on it are closed.
+    // Closing a client also closes its store, and the node still needs its own store after the HTTP server has stopped.
+    // So for that store, close only the client's workers.
     const closables = store === this.#nodeStore ? [...monitorOf(dure[internal].context).closables] : [dure]
     await Promise.all(closables.map((each) => each.close({ timeoutMs }))).catch((error: unknown) =>
       this.#log.warn('api-client-not-closed', { error }),

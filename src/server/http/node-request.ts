@@ -41,7 +41,10 @@ export function requestNode(asked: NodeRequest): Promise<NodeResponse> {
   })
 }
 
-/** Starts a request, which the caller must end. Over TLS, the server's certificate must name that member. */
+/**
+ * Starts an HTTP request to the cluster member `node`; the caller must call `end()` on it. Over TLS, the server's
+ * certificate must identify that member.
+ */
 export function requestTo({ node, http, path, method, headers, timeoutMs, tls }: NodeRequest): ClientRequest {
   const { hostname, port } = new URL(`http://${http}`)
   const host = hostname.replace(/^\[|\]$/g, '')

@@ -8,7 +8,10 @@ type ByMethod = Readonly<Record<string, ClusterOperation>>
 
 const VIEW: ByMethod = { GET: 'view', HEAD: 'view' }
 
-/** The required permission of each route that does not go through the user's store. */
+/**
+ * The permission that each route requires. Data routes are not listed, because the store checks their permissions
+ * itself.
+ */
 const OPERATIONS: Readonly<Record<string, ByMethod>> = {
   '/': VIEW,
   '/metrics': VIEW,
@@ -40,8 +43,8 @@ export const isForUsers = (path: string): boolean =>
   ) || apiPatternOf(path) !== undefined
 
 /**
- * Refuses a user who lacks the role for a route. It denies by default: a route or method that this file does not list
- * does not exist for users.
+ * Middleware that refuses a user who lacks the role for a route. It denies by default: a route that this file does not
+ * list gets 404, and an unlisted method gets 405.
  */
 export function requireRole(refusal: UserDependencies['refusal']): MiddlewareHandler<NodeEnv> {
   return async (c, next) => {

@@ -23,8 +23,8 @@ export const timelineQuery = z.strictObject({
 })
 
 /**
- * `/v1/timeline`: the node's state changes and statistics for the last 15 minutes. As a stream, it continues with new
- * data.
+ * `/v1/timeline`: returns the node's state changes and statistics for the last 15 minutes. A client that requests
+ * server-sent events also receives new data as it is recorded.
  */
 export function timelineRoute(dependencies: RouteDependencies): Hono<NodeEnv> {
   const { node } = dependencies

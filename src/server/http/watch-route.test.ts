@@ -44,7 +44,7 @@ interface ServerSentEvent {
   readonly data?: string
 }
 
-/** Reads events as a browser does: `id` is remembered, also when there is no data. */
+/** Parses server-sent events as a browser does, which remembers the last `id` even from an event without data. */
 class EventReader {
   readonly events: ServerSentEvent[] = []
   lastEventId = ''

@@ -86,7 +86,10 @@ async function begun(open: () => Watch): Promise<Watch> {
   }
 }
 
-/** Aborts when either signal does. Unlike `AbortSignal.any`, it leaves nothing attached to the longer-lived signal. */
+/**
+ * Returns a signal that aborts when either input does, and a function, `over`, that removes its listeners.
+ * `AbortSignal.any` has no such cleanup, and would leak memory on a long-lived input signal.
+ */
 function combineSignals(left: AbortSignal, right: AbortSignal) {
   const controller = new AbortController()
   const fire = (): void => controller.abort()

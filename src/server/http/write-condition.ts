@@ -8,8 +8,9 @@ import { matchesEtag, parseEtag } from './parameters.ts'
 const ATTEMPTS_MAX = 20
 
 /**
- * Writes under `If-Match` and `If-None-Match`. A single ETag, or "must not exist", is passed to the store as the
- * expected version. For `If-Match: *` or several ETags, the key is read first and then written with compare-and-set.
+ * Performs a conditional write according to `If-Match` and `If-None-Match`. A single ETag, or `If-None-Match: *`, is
+ * passed to the store as the expected version. For `If-Match: *` or several ETags, the key is read first and then
+ * written with compare-and-set.
  */
 export async function writeOnCondition<Result>(
   c: Context<NodeEnv>,

@@ -6,9 +6,9 @@ import { DureError } from '../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../runtime/node/tls.ts'
 
 /**
- * The credentials with which a node authenticates to the cluster `other`: `links/<other>/authority.crt` and
- * `links/<other>/token` under `directory`. They are files rather than rows, so that no role, backup or restored copy
- * exposes them.
+ * The credentials for connecting to the cluster named `other`: the files `authority.crt` and `token` in
+ * `<directory>/links/<other>`. They are kept outside the store, so that users cannot read them and backups do not
+ * include them.
  */
 export class LinkCredentials {
   readonly #path: string
@@ -30,8 +30,8 @@ export class LinkCredentials {
   }
 
   /**
-   * Reads the CA certificate and the token. The result is empty for a cluster without certificates. A token is never
-   * sent without TLS. Errors: `invalid`.
+   * Reads the other cluster's CA certificate and access token. Returns neither if no credentials directory exists, so a
+   * token is never sent without TLS. Throws `invalid` if a file is unreadable or malformed.
    */
   read(): Pick<RemoteOptions, 'tls' | 'token'> {
     if (!existsSync(this.#path)) return {}
@@ -50,7 +50,9 @@ export class LinkCredentials {
     return { tls, token }
   }
 
-  /** Advice to append to the error of a connection that had no credentials. */
+  /**
+   * A hint on where to put credentials, for use in connection errors. Undefined if the credentials directory exists.
+   */
   get advice(): string | undefined {
     if (existsSync(this.#path)) return undefined
     return `if that cluster has certificates, put its authority.crt and a token into ${this.#path}`

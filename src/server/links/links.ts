@@ -153,7 +153,7 @@ export class Links {
           progress.note(needsAdvice ? { ...found, problem: `${found.problem}; ${advice}` } : found)
         },
       })
-      // `sendChanges` returns without an abort only if the store was closed.
+      // `sendChanges` runs until the signal aborts or the store closes. Report the second case as an error.
       if (!signal.aborted) throw new DureError('closed', 'the store is closed')
     })
   }

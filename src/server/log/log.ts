@@ -54,7 +54,7 @@ function readable(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return value.toString()
   if (!(value instanceof Error)) return value
   const { code, outcome } = value as { code?: unknown; outcome?: unknown }
-  // Log the stack only for an error without an `outcome` field. Errors with one are expected; any other is a bug.
+  // Expected errors (`DureError`) have an `outcome` field. Any other error is a bug, so its stack is logged too.
   return {
     code,
     outcome,

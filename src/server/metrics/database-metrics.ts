@@ -14,7 +14,7 @@ const BEHIND = 'Replication lag of the replica.'
 const LEFT_OUT =
   '1 if the replica serves no reads, because it is unreachable, too far behind, or follows another primary.'
 
-/** Metrics of the SQL databases that applications have reported to the store. Empty while this node cannot read. */
+/** Returns metrics of the SQL databases whose status applications have reported. Empty if the store cannot be read. */
 export async function databaseMetrics(store: KeyValueStore): Promise<Metric[]> {
   try {
     const all = (await readDatabases(store, READING)).flatMap(({ name, servers }) =>

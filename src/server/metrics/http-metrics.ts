@@ -21,8 +21,8 @@ export class HttpMetrics {
   }
 
   /**
-   * Counts a watch as open. Watches have their own gauge, because the response keeps streaming after the request has
-   * been counted.
+   * Increments the gauge of open watches. The request metrics do not show them, because a watch request counts as
+   * finished when its response starts streaming.
    */
   watchBegan(): void {
     this.#watches++

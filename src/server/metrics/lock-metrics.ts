@@ -8,7 +8,7 @@ const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as 
 const LOCKS = 'Lock holders and waiters. Every node reports the same value.'
 const ELECTIONS = 'Election leaders and standby candidates. Every node reports the same value.'
 
-/** Metrics of the locks and elections in this node's replica. Empty while the node cannot read. */
+/** Returns lock and election metrics from this node's replica of the store. Empty if the store cannot be read. */
 export async function lockMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   try {
     const [locks, elections] = await Promise.all([

@@ -1,7 +1,9 @@
 import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Metric } from './metric.ts'
 
-/** How often the event-loop delay is sampled. Each sample wakes the process, which is most of an idle node's CPU time. */
+/**
+ * How often the event-loop delay is sampled. Keep this long: the wake-ups account for most of an idle node's CPU time.
+ */
 const DELAY_INTERVAL_MS = 100
 
 /** Process metrics: memory, CPU and event-loop delay. */

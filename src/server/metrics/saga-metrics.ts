@@ -12,7 +12,7 @@ const SAGAS = `Unfinished sagas: due but not claimed, running, waiting for a tim
 const OLDEST = 'How long the oldest due saga has waited for a worker.'
 const states = ['due', 'running', 'waiting', 'stuck'] as const
 
-/** Metrics of the sagas in this node's replica. Empty while the node cannot read. */
+/** Returns saga metrics from this node's replica of the store. Empty if the store cannot be read. */
 export async function sagaMetrics(store: KeyValueStore): Promise<Metric[]> {
   const limits = { queuesMax: QUEUES_MAX, perQueue: PER_QUEUE }
   const sagas = await countOpenSagas({ store, runtime: nodeTime }, limits, READING).catch(() => [])

@@ -18,7 +18,9 @@ const AGE = 'Age of the oldest unprocessed event. It also grows while the group 
 const DEAD_LETTERS = `Events that a consumer group has dead-lettered, counted up to ${ROWS_MAX_EACH}, or fewer if all groups together exceed ${ROWS_MAX}.`
 const OUTBOX_DEAD_LETTERS = `Events of transactions that Kafka has refused, counted up to ${ROWS_MAX_EACH}, or fewer if all topics together exceed ${ROWS_MAX}. For the first ${GROUPS_MAX} topics.`
 
-/** Metrics of the topics and consumer groups in this node's replica. Empty while the node cannot read. */
+/**
+ * Returns topic and consumer group metrics from this node's replica of the store. Empty if the store cannot be read.
+ */
 export async function topicMetrics(
   store: KeyValueStore,
   nowMs: number,
@@ -58,7 +60,7 @@ function toMetrics(sample: GroupSample, nowMs: number): Metric[] {
     gauge('dure_group_lag_seconds', AGE, Math.max(0, nowMs - oldestAtMs) / 1_000),
   ]
   return [
-    // Omit the lag for a topic in Kafka, because a value of 0 would hide its backlog.
+    // Omit the consumer lag of a topic in Kafka. The node cannot measure it, and reporting 0 would hide a backlog.
     ...(sample.isExternal ? [] : lag),
     gauge('dure_group_dead_letters', DEAD_LETTERS, deadLetters),
     gauge('dure_group_members', MEMBERS, members),

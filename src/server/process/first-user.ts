@@ -26,8 +26,8 @@ const ADDED = utf8('+first-user\0added')
 const RETRY_MS = 200
 
 /**
- * Reads the file that describes the cluster's first user. Errors: `invalid`. The message never quotes the file, which
- * may contain a token by mistake.
+ * Reads the file that describes the cluster's first user. Throws `invalid` if it is unreadable or malformed. The error
+ * never quotes the file, which may contain a token by mistake.
  */
 export function readFirstUser(path: string): FirstUser {
   try {

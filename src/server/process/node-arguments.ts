@@ -24,7 +24,7 @@ export interface NodeArguments {
   readonly certificates: string | undefined
   /** The initial administrator of the cluster. */
   readonly firstUser: FirstUser | undefined
-  /** An additional loopback port that receives spans. */
+  /** An additional loopback port on which the node receives OpenTelemetry spans (OTLP). */
   readonly otlpPort: number | undefined
   /** The collector to which traces are exported. */
   readonly tracesTo: { readonly url: URL; readonly share: number } | undefined
@@ -41,7 +41,7 @@ export interface NodeArguments {
   readonly join: boolean
   /** The whole cluster is new, and all its nodes are starting now. */
   readonly found: boolean
-  /** Stops the node when stdin closes. The supervisor holds the other end of the pipe. */
+  /** Whether the node stops when stdin closes, which happens when the supervisor that started it exits. */
   readonly endWithStdin: boolean
   readonly logLevel: LogLevel
 }
@@ -179,7 +179,7 @@ const given = z.object({
   'end-with-stdin': z.boolean().default(false),
 })
 
-/** Parses a node's command line. Errors: `invalid`, naming the option, what was found and what to write. */
+/** Parses a node's command line. Throws `invalid` for a bad option, with a message that says how to correct it. */
 export function parseNodeArguments(args: readonly string[]): NodeArguments {
   let values: unknown
   try {

@@ -69,8 +69,8 @@ function announce(event: Readonly<Record<string, unknown>>): void {
 }
 
 /**
- * Stops the process on request: immediately during startup, which is as safe as a power failure, and gracefully
- * afterwards.
+ * Handles requests to stop the process, such as SIGTERM. A running node stops gracefully. During startup the process
+ * exits immediately, which is safe because the node recovers as it would from a power failure.
  */
 class Ending {
   readonly #log: ReturnType<typeof createLog>

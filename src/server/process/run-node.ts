@@ -72,8 +72,8 @@ export async function runNode(
       peers: new Map([...members].filter(([node]) => node !== self)),
       onProblem: (error) => {
         log.warn('network', { error })
-        // A peer sends the `removed` error only after it has applied this node's removal from the cluster. This node
-        // keeps running until it gets that error, because its vote may still be needed.
+        // Stop only once a peer reports that it has applied this node's removal from the cluster. Until then, the other
+        // members may still need this node's vote.
         if (error.code === 'removed') removal.tell(error.message)
       },
     },
@@ -197,8 +197,8 @@ function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorR
 }
 
 /**
- * Delivers the news of this node's removal exactly once, although it may arrive several times or before there is a
- * listener.
+ * Notifies a listener exactly once that this node was removed from the cluster, even if the removal is reported several
+ * times or before the listener is set.
  */
 class Removal {
   #message: string | undefined

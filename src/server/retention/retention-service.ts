@@ -35,7 +35,8 @@ export class RetentionService {
   }
 
   /**
-   * Stops polling for trim requests. A trim in progress ends when the node closes, and its publisher requests it again.
+   * Stops polling for requests to trim topics. If closing the node interrupts a trim, the topic's publisher requests it
+   * again.
    */
   close(): void {
     this.#isClosed = true

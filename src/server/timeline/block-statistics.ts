@@ -7,7 +7,10 @@ import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from './queue-statistics.ts'
 import type { BlockStatistics } from './timeline-json.ts'
 
-/** Totals over all queues, topics, locks, sagas and services, with the same limits as the metrics. */
+/**
+ * Computes totals over all queues, topics, locks, sagas and services. The number of rows read is capped, as for
+ * `/metrics`.
+ */
 export async function readBlockStatistics(
   store: KeyValueStore,
   nowMs: number,

@@ -25,7 +25,9 @@ export class Latencies {
     return this.#count
   }
 
-  /** The quantile for a fraction from 0 to 1. Returns 0 if the histogram is empty. */
+  /**
+   * Returns a latency quantile, such as the 99th percentile for a `share` of 0.99. Returns 0 if the histogram is empty.
+   */
   quantileMs(share: number): number {
     let left = Math.ceil(share * this.#count)
     if (left === 0) return 0

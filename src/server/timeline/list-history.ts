@@ -15,8 +15,8 @@ const BYTES_MAX = 2 << 20
  */
 const LIST_BYTES_MAX = BYTES_MAX / keptKinds.length
 /**
- * How long a snapshot of the dashboard lists counts as current. The leader takes one at least about once a minute, so a
- * longer gap means that no leader was reachable.
+ * How long a snapshot of the dashboard's lists (queues, locks and so on) counts as current. The leader takes snapshots
+ * up to about a minute apart, so a longer gap means that no leader was reachable.
  */
 const READING_HOLDS_MS = 75_000
 
@@ -29,8 +29,8 @@ export function packList(page: Unpacked): string | null {
 }
 
 /**
- * The history of the dashboard lists (queues, locks and so on) that one node has recorded. A reading is a snapshot of
- * them at one time: the oldest holds all lists, and each later one only those that changed.
+ * One node's history of the dashboard lists (queues, locks and so on), as a series of snapshots called readings. The
+ * oldest reading holds every list. Each later reading holds only the lists that changed.
  */
 export class ListHistory {
   readonly #readings: ListReading[] = []

@@ -8,9 +8,9 @@ import { limitedStore } from './limited-store.ts'
 const COUNTING = { consistency: 'eventual', timeoutMs: 1_000, limit: 1_000 } as const
 
 /**
- * Counts the waiting jobs and dead letters of each queue. It uses one range scan over all queues, which is much cheaper
- * than the four reads per queue that the Prometheus metrics use. If that scan hits its row limit, this falls back to
- * the metrics' sampling, which divides its limit among large backlogs.
+ * Counts the waiting jobs and dead letters of each queue. It first tries one range scan over all queues. If that
+ * exceeds its row limit, it falls back to `sampleLocalQueues`, which copes with large backlogs but costs four reads per
+ * queue.
  */
 export async function readQueueStatistics(store: KeyValueStore): Promise<QueueSummary[]> {
   try {

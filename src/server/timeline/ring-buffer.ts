@@ -26,7 +26,7 @@ export class RingBuffer<Item> {
     return this.#items.at(this.#first - 1)
   }
 
-  /** The longest run of most recent items that satisfy `isNew`, oldest first. Older items are not visited. */
+  /** Collects items backwards from the newest, until `isNew` returns false. Returns them oldest first. */
   newest(isNew: (item: Item) => boolean): Item[] {
     const found: Item[] = []
     for (let back = 1; back <= this.#items.length; back++) {

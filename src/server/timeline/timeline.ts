@@ -21,8 +21,8 @@ const SAMPLE_INTERVAL_MS = 250
 const BLOCKS_INTERVAL_MS = 5_000
 const BLOCKS_INTERVAL_MS_MAX = 60_000
 /**
- * While nothing is written to the Raft log, queues and topics are sampled again only when the last sample is this old.
- * Without writes, only the passing of time changes the state of jobs and schedules.
+ * The sampling interval for queues and topics while nothing is written to the Raft log. Sampling cannot stop, because
+ * jobs and schedules still become due as time passes.
  */
 const UNCHANGED_BLOCKS_MS = 50_000
 const BLOCKS_KEPT = (SECONDS_KEPT * 1_000) / BLOCKS_INTERVAL_MS
@@ -53,7 +53,7 @@ export class Timeline {
   #failed = 0
   #unreachable: readonly number[] = []
   #samples = 0
-  /** The current time (`now_ms`) that the last timeline response reported. Later entries get a later timestamp. */
+  /** The `now_ms` value of the last timeline response. Entries recorded afterwards must get a higher timestamp. */
   #reportedToMs = 0
   #stampedMs = 0
   /** The last log index, and the number of the sample in which it last changed. */
@@ -183,8 +183,8 @@ export class Timeline {
   }
 
   /**
-   * A timestamp later than every `now_ms` reported so far, so that a client that continues from `now_ms` misses
-   * nothing from the same millisecond.
+   * Returns the timestamp for a new entry, which is always higher than the last response's `now_ms`. Clients poll for
+   * entries after `now_ms`, so they would miss one with an equal timestamp.
    */
   #stamp(): number {
     return (this.#stampedMs = Math.max(this.#nowMs(), this.#reportedToMs + 1))

@@ -9,9 +9,9 @@ const WAIT_MS = 15_000
 const WAITING_MAX = 10_000
 
 /**
- * Derives the calls between services from spans that arrive in any order. A call is counted once both of its spans
- * have arrived. The caller's span alone is enough if the call got no response, or if the callee's span never arrives
- * because the callee is not instrumented or was killed.
+ * Counts calls between services, from spans that arrive in any order. A call is normally counted once both the caller's
+ * and the callee's span have arrived. The caller's span alone is enough if the call got no response, or if the callee's
+ * span is overdue, as when the callee is not instrumented or was killed.
  */
 export class CallCounter {
   readonly #graph = new ServiceGraph()

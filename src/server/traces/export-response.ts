@@ -30,7 +30,7 @@ export async function readExportResponse(
   format: 'otlp' | 'zipkin',
 ): Promise<ExportResult> {
   const { ok, status, headers } = response
-  // The status decides whether to retry, even if the body is cut off.
+  // Ignore a failure to read the body, because the status code alone decides whether to retry.
   const text = await response.text().catch(() => '')
   if (ok) return readSuccess(text, count)
   const problem = `${status} ${text.slice(0, MESSAGE_LENGTH_MAX)}`

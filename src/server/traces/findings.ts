@@ -5,7 +5,7 @@ import type { Trace } from './trace-collector.ts'
 const SAMPLES_MIN = 6
 const SAMPLES_MAX = 200
 
-/** The root of a trace, or the best candidate among the spans that this node has. */
+/** Returns the root span of a trace. If the root has not arrived, returns the earliest span whose parent is missing. */
 export function rootSpan(trace: Trace): CollectedSpan {
   let first: CollectedSpan | undefined
   // One pass without allocations, because this runs for every trace in a list.
@@ -91,8 +91,8 @@ export function diagnose(trace: Trace, usual: UsualTimes): Finding {
 export type UsualTimes = ReadonlyMap<string, number>
 
 /**
- * Computes the median self time of each kind of span in `shown`. It samples up to `spansMax` spans from `all`, which
- * must be ordered newest first.
+ * For each service and span name in the traces `shown`, computes the median self time (duration excluding child spans).
+ * It samples up to `spansMax` spans from `all`, which must be ordered newest first.
  */
 export function usualTimes(
   shown: readonly Trace[],
@@ -120,7 +120,9 @@ export function usualTimes(
   )
 }
 
-/** Formats as `orders → stock, GET /items/*`, for both the client span and the server span of a call. */
+/**
+ * Describes a call, for example `orders → stock, GET /items/*`. It accepts either the caller's or the callee's span.
+ */
 function describeCall(trace: Trace, { service, name, parentId, details }: CollectedSpan): string {
   const called = details['peer.service']
   if (called !== undefined) return `${service} → ${called}, ${name}`

@@ -39,8 +39,8 @@ export function mergedTraces(
 }
 
 /**
- * Merges the call counts of several nodes, most calls first. `p50_ms` is a weighted mean and so approximate; `p99_ms`
- * is an upper bound.
+ * Merges the service graphs of several nodes, sorted by descending call count. Percentiles cannot be merged exactly, so
+ * `p50_ms` is the weighted mean of the nodes' values, and `p99_ms` is their maximum.
  */
 export function mergedCalls(responses: readonly ServiceGraphJson[]): ServiceGraphJson['calls'] {
   const counted = responses.flatMap((response) => response.calls)

@@ -143,12 +143,14 @@ function nanoseconds(sent: unknown): number {
   return number < 2 ** 64 ? number : Number.NaN
 }
 
-/** Derives an error message from a span's attributes, such as its status code, because a failed HTTP span has none. */
+/**
+ * Derives an error message from the `error.type` attribute, for failed spans that carry no message, such as HTTP spans.
+ */
 function reasonIn(found: readonly Attribute[]): string {
   const type = textOf(found.find(({ key }) => key === 'error.type')?.value)
   return /^\d{3}$/.test(type) ? `status ${type}` : type || 'no reason was given'
 }
 
-/** Truncates by copying, because a slice would keep the whole string in memory. */
+/** Truncates a string. The result is copied, because a plain `slice` would keep the whole original string in memory. */
 const short = (text: string): string =>
   text.length <= TEXT_MAX ? text : Buffer.from(text.slice(0, TEXT_MAX)).toString()

@@ -85,7 +85,8 @@ test('the sentence names the deepest failure, or else the part that took longer 
     const trace = traces.get(hex(id, 32))!
     return diagnose(trace, usualTimes([trace], traces.values())).text
   }
-  // The root span's own 300 ms are longer but typical, so the finding names the unusually slow call to `stock`.
+  // The root span spends 300 ms itself, but that is normal for it. So the diagnosis names the unusually slow `stock`
+  // call.
   expect(finding(1)).toBe('orders → stock, GET /: 250 of 550 ms, usually 9')
   expect(finding(10)).toBe('orders → stock, GET / failed: sold out')
 })

@@ -58,9 +58,9 @@ class TraceBuffer {
 }
 
 /**
- * Keeps recent traces in memory, with tail-based sampling. Traces with an error and traces slower than the 99th
- * percentile of their route have their own buffer, so that heavy traffic does not evict them. So do traces whose root
- * has not ended, because they may still turn out to be slow or to fail.
+ * Keeps recent traces in memory, with tail-based sampling. It has three buffers, so that ordinary traffic does not
+ * evict interesting traces. One holds traces that failed or were slower than their route's 99th percentile. One holds
+ * unfinished traces, which may yet fail or be slow. The third holds all others.
  */
 export class TraceCollector {
   readonly #calls = new CallCounter()
@@ -132,8 +132,8 @@ export class TraceCollector {
   }
 
   /**
-   * Chooses the buffer for a trace when one of its spans arrives. A failed span or a slow root span moves the trace to
-   * `#notable` permanently. Any other root span moves it to `#others`. Until then it is in `#open`.
+   * Chooses a trace's buffer when one of its spans arrives. A trace starts in `#open`. A failed span or a slow root
+   * span moves it to `#notable` permanently. Otherwise it moves to `#others` when its root span arrives.
    */
   #decide(span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
     if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
@@ -152,8 +152,8 @@ export class TraceCollector {
 }
 
 /**
- * Whether the trace's size limit allows this span. A request ends after its children, so its root span and its error
- * arrive last, and a long loop of child spans must leave room for them.
+ * Whether a trace can accept this span. The last part of its capacity is reserved for root spans, failed spans and
+ * parents of existing spans. Those arrive after their children, which could otherwise fill the trace.
  */
 function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): boolean {
   if (trace.size < ANY_SPANS_OF_TRACE_MAX) return true
@@ -164,8 +164,8 @@ function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): bool
 }
 
 /**
- * Exports all spans of a trace that have not been exported yet. Earlier spans may be among them, because a trace may
- * turn out to be failed or slow only with its last span.
+ * Exports every span of the trace that has not been exported yet, not only the newest. A trace may qualify for export,
+ * as failed or slow, only when its last span arrives.
  */
 function exportSpans(trace: Trace, passingOn: Exporter): void {
   for (const span of trace.values()) {

@@ -31,7 +31,7 @@ export class TraceExport {
   readonly #log: Pick<Log, 'warn'>
   #waiting: SentSpan[] = []
   #timer: NodeJS.Timeout | undefined
-  /** The event name that was logged for the last export request, so that a lasting problem is logged only once. */
+  /** The name of the warning logged for the last export request, if any. Used to log a lasting problem only once. */
   #lastEvent: string | undefined
   #retries = 0
   #sending: Promise<void> | undefined

@@ -59,7 +59,7 @@ test('spans of one trace meet on one node, whichever they are sent to; when it i
 
   const begun = [...(await tracesOf(1)), ...(await tracesOf(2))].map(({ trace_id }) => trace_id)
   await servers[2]!.close({ timeoutMs: 0 })
-  // Node 3 has stopped. New spans of the traces on nodes 1 and 2 must still reach the node that holds their trace.
+  // Stopping node 3 must not reassign the traces that nodes 1 and 2 hold: new spans must still join them there.
   for (let trace = 1; trace <= 20; trace++) await send(1, trace, 9)
   await expect
     .poll(async () => {

@@ -5,8 +5,8 @@ import type { TlsSource } from '../../runtime/node/tls.ts'
 import { requestNode } from '../http/node-request.ts'
 
 /**
- * The header that names the node to which spans are being forwarded. The address alone does not identify it, because a
- * loopback address reaches a different node on each machine.
+ * The HTTP header with the ID of the node that forwarded spans are meant for. It is needed because a member's address
+ * may be a loopback address, which reaches a different node on each machine.
  */
 export const OWNER_HEADER = 'x-dure-node'
 const TIMEOUT_MS = 2_000

@@ -18,9 +18,9 @@ interface OtlpSpan {
 }
 
 /**
- * Whether a span must name its caller to get an edge in Zipkin's dependency graph. Zipkin infers the caller of a
- * request. For an event, a job or a saga step, the graph has an edge only if the span is a consumer and names the
- * remote endpoint (`DependencyLinker` in its source).
+ * Whether the span must name its calling service for Zipkin to draw an edge in its dependency graph. True for events,
+ * jobs and saga steps, which are exported as consumer spans. For requests, Zipkin infers the caller itself (see
+ * Zipkin's `DependencyLinker`).
  */
 export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
   (kindOf(span as OtlpSpan) ?? 'CONSUMER') === 'CONSUMER'

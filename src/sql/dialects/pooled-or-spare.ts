@@ -1,12 +1,13 @@
 /**
- * How long to wait for a pooled connection before opening an extra one. A pool that is merely busy frees one by then.
+ * How long to wait for a pooled connection before opening an extra one. It is long enough for a pool that is busy, but
+ * not deadlocked, to free a connection.
  */
 const POOL_WAIT_MS = 250
 
 /**
- * Gets a connection for committing or rolling back prepared transactions. All connections of a pool may be waiting for
- * the locks of such a transaction, with more callers queued behind them. So when the pool is slow, an extra connection
- * is opened outside it. The first to arrive is used, and the other is released.
+ * Gets a connection for committing or rolling back a prepared transaction. Waiting for the pool alone could deadlock,
+ * because all its connections may be blocked on that transaction's locks. So after a short wait, an extra connection is
+ * opened too. Whichever is ready first is used, and the other is released.
  */
 export function pooledOrSpare<Connection extends { release(): void }>(
   pooled: Promise<Connection>,

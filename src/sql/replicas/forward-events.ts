@@ -1,8 +1,8 @@
 import type { EventEmitter } from 'node:events'
 
 /**
- * Forwards the events of `pools`, starting when a listener is added. Most applications never listen, and some events
- * fire for every statement.
+ * Re-emits the events of `pools` on `to`. Each event is forwarded only once it has a listener, to avoid overhead: some
+ * events fire for every statement, and most applications never listen.
  */
 export function forwardEvents(
   pools: readonly EventEmitter[],

@@ -1,9 +1,9 @@
 import { formatPosition, isReached, type Position, parsePosition } from './position.ts'
 
 /**
- * Matches one primary's entry in the session cookie: a mark, the primary's instance ID, and optionally an epoch and a
- * log position. The mark is `_` if the position is current, and `-` if it is outdated. An entry without numbers has the
- * position that the cookie records for the database as a whole.
+ * Matches one primary's entry in the read-your-writes cookie: `<mark><instance ID>[.<epoch>.<log position>]`. The mark
+ * is `_` if the position is current, and `-` if it is outdated. If the position is omitted, the cookie's position for
+ * the whole database applies.
  */
 const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/
 
@@ -14,8 +14,8 @@ const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/
  */
 export class InstancePositions {
   /**
-   * The session's highest known log position on each primary. An outdated position is kept as a lower bound: after an
-   * asynchronous commit, the primary may report a position that does not include that commit yet.
+   * The session's highest known log position on each primary. It is kept even when marked outdated, because querying
+   * the primary again could return a lower position, one that omits a commit that is not flushed yet.
    */
   readonly #highest = new Map<string, Position>()
   readonly #current = new Set<string>()

@@ -11,8 +11,7 @@ export interface ServerConnection<Client extends object> {
 }
 
 /**
- * A completion callback, which is called once. Reads use callbacks instead of promises, because each of the layers
- * between the pool and its caller would add a promise.
+ * A completion callback, called once. The read path uses callbacks to avoid allocating a promise in each of its layers.
  */
 export type Done<Result> = (error: unknown, result?: Result) => void
 
@@ -22,8 +21,8 @@ export type Run<Client, Result> = (client: Client, done: Done<Result>) => void
 export interface Read<Client, Result> {
   readonly run: Run<Client, Result>
   /**
-   * Builds a variant of the read that is sent in one round trip with a check that the replica has replayed log position
-   * `at`. Undefined if the driver cannot pipeline it.
+   * Builds a pipelined version of the read: one round trip both checks that the replica has replayed log position `at`
+   * and runs the read. Returns undefined if the driver cannot pipeline this read.
    */
   readonly speculative?: (client: Client, at: bigint) => Run<Client, SpeculativeResult<Result>> | undefined
   /**
@@ -34,8 +33,8 @@ export interface Read<Client, Result> {
 }
 
 /**
- * The result of a read whose replica did not replay the required log position in time. `busy` also means that the
- * connection is still waiting for a response.
+ * Both values mean that the replica did not replay the required log position in time. With `busy`, a query is also
+ * still pending on the connection.
  */
 export type TooOld = 'too-old' | 'busy'
 
@@ -78,8 +77,8 @@ export abstract class PooledServer<Client extends object> {
   }
 
   /**
-   * Checks out a connection. `known` is the server's latest status; connections that were opened while the server had a
-   * different replication role are closed.
+   * Checks out a connection. `known` is the server's latest status. If it shows that the server's replication role has
+   * changed since a pooled connection was opened, that connection is closed and another is tried.
    */
   connect(known: ServerReport | undefined, done: Done<ServerConnection<Client>>): void {
     this.checkOut((error, client) => {

@@ -25,8 +25,8 @@ export interface ProbeQueries {
    */
   readonly readPosition: (row: Row) => bigint | undefined
   /**
-   * Builds a statement that returns when the replica has replayed log position `at`, or after `waitMs`. Undefined if
-   * the server's status row shows that it has no such statement.
+   * Builds a statement that blocks until the replica has replayed log position `at`, for at most `waitMs`. Returns
+   * undefined if the server, judging by its status row `report`, does not support such a wait.
    */
   readonly wait?: (report: Row, at: bigint, waitMs: number) => string | undefined
 }
@@ -100,8 +100,8 @@ export class Probe {
   }
 
   /**
-   * Forgets the cached replay position. Call it for each new connection: the server may have restarted at an earlier
-   * one.
+   * Forgets the cached replay position. Call it for each new connection, because the replica may have restarted and
+   * resumed replay from an earlier position.
    */
   resetPosition(): void {
     this.#replayedAt = -1n
@@ -142,7 +142,7 @@ export class Probe {
         ([row]) => readPosition(row!),
         () => undefined,
       )
-      // A server that does not respond, or is no longer a replica, fails all waiters.
+      // If the server did not respond or is no longer a replica, tell all waiting reads that it has not caught up.
       if (at === undefined) for (const waiter of this.#waiting) waiter.resolve(false)
       else this.#replayedAt = at
       for (const waiter of this.#waiting) if (this.hasReplayed(waiter.at)) waiter.resolve(true)
@@ -152,8 +152,8 @@ export class Probe {
   }
 
   /**
-   * Pauses between two polls of the replay position. If the server can wait for a log position itself, the pause runs
-   * there, so that it ends as soon as the first waiter's position is replayed.
+   * Waits between two polls of the replay position. Where supported, it uses a server-side wait statement instead of a
+   * timer, so that it ends as soon as the replica reaches the position that the oldest waiting read needs.
    */
   #pause(pauseMs: number): Promise<unknown> {
     const [first] = this.#waiting

@@ -11,8 +11,8 @@ const WAIT_MS = 50
 /** Replica options common to all dialects. */
 export interface ReplicaOptions {
   /**
-   * `postgres://user:password@host:5432/database`. After a failover, Dure finds the new primary among all listed
-   * servers.
+   * The primary's URL, such as `postgres://user:password@host:5432/database`. After a failover, Dure finds the new
+   * primary among all listed servers.
    */
   readonly primary: string
   readonly replicas?: readonly string[]

@@ -50,7 +50,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   readonly #limits: Limits
   readonly #onStatus: StatusListener
   readonly #sessions: SqlSessions
-  /** The session of code that runs outside any request. It sees this process's writes. */
+  /**
+   * The read-your-writes session for code that runs outside any request, so that such code sees this process's writes.
+   */
   readonly #processSession = new SqlSession()
   #polledAtMs = Number.NEGATIVE_INFINITY
   #usedAtMs = 0
@@ -214,7 +216,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
 
   async #pollWhileInUse(): Promise<void> {
     this.#isPolling = true
-    // Poll more often at first: a replica that caught up during one poll is recognized only by the next.
+    // Poll rapidly at first, so that replicas become usable sooner. It can take two polls to see that a replica has
+    // caught up with the primary.
     for (let poll = 0; this.#closing === undefined && this.#isInUse; poll++) {
       await this.pollNow()
       const pauseMs = backoffMs({ firstMs: RETRY_DELAY_MS, maxMs: POLL_MS }, poll)
@@ -283,8 +286,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #requiredPosition(session: SqlSession): Position | undefined | 'primary' {
     const primary = this.table.primaryReport
     if (primary === undefined) {
-      // No primary is known, so log positions cannot be compared: a failover may have made them invalid. A session that
-      // has written must therefore wait for a primary.
+      // No primary is known, so a failover may have invalidated the session's log position. No replica can then be
+      // shown to have the session's writes, so a session that has written must wait for a primary.
       const hasWritten = this.all.some((_, index) =>
         session.position(this.table.reportOf(index)?.system ?? ''),
       )
@@ -301,8 +304,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /**
-   * Polls all servers if the session has written to a newer primary than the one this process knows. That happens after
-   * a failover, if another process has found the new primary while the old one still responds to this one.
+   * Polls all servers if the session has written to a newer primary than this process knows of. That happens after a
+   * failover, if the session wrote through another process while this process still reaches the old primary.
    */
   async #detectPromotion(session: SqlSession): Promise<void> {
     const primary = this.table.primaryReport

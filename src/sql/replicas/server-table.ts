@@ -15,11 +15,11 @@ export interface ServerReport {
   readonly isPrimary: boolean
   readonly position: Position
   /**
-   * Identifiers of the server's replication history, for databases whose replicas cannot report which primary's term
-   * (epoch) they are in. A replica follows the current primary if their lists share an entry.
+   * Identifiers derived from the server's replication history. A replica belongs to the current primary if the two
+   * servers' lists share an identifier. Set for MariaDB and MySQL, whose replicas cannot report their primary's epoch.
    */
   readonly lineage?: readonly string[]
-  /** Set if the epoch number only identifies a primary, and a higher one does not imply a later promotion. */
+  /** Set if epoch numbers can only be compared for equality: a higher epoch does not mean a more recent primary. */
   readonly isUnordered?: true
   /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
   readonly hidesPosition?: true
@@ -44,9 +44,10 @@ interface Sample {
 }
 
 /**
- * Determines the primary and the replicas that may serve reads, from the servers' status reports alone. Replication lag
- * is measured against samples of the primary's log position, because the servers' own timestamps are useless when there
- * are no writes or a replica is partitioned.
+ * Uses the servers' status reports to determine which is the primary, and which replicas may serve reads.
+ *
+ * Lag is measured by comparing a replica's log position with timestamped samples of the primary's. The servers' own
+ * replication timestamps are misleading when there are no writes or a replica is partitioned.
  */
 export class ServerTable {
   readonly #servers: readonly Server[]

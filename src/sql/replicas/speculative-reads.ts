@@ -1,8 +1,8 @@
 import type { Probe } from './probe.ts'
 
 /**
- * If a read that was pipelined with a replay position check takes longer than this, the replica's position is queried
- * on a separate connection, to distinguish a slow query from an unresponsive replica.
+ * How long to wait for a pipelined read before querying the replica's replay position on a separate connection. That
+ * query tells a slow read from an unresponsive replica.
  */
 const PROBE_AFTER_MS = 10
 const SKIPPED_MAX = 1_024
@@ -16,9 +16,9 @@ export interface SpeculativeResult<Result> {
 }
 
 /**
- * Saves a round trip to a replica by sending a read together with the query for its replay position, instead of after
- * it. If the replica turns out to be behind, the read was wasted. Each such miss doubles the number of following reads
- * that query the position first.
+ * Saves a round trip by sending a read together with the query for the replica's replay position. If the replica turns
+ * out to be behind, the result is discarded, and the next few reads check the position first. Their number doubles with
+ * each further miss.
  */
 export class SpeculativeReads {
   readonly #probe: Probe
@@ -58,7 +58,8 @@ export class SpeculativeReads {
       this.#penalty >>= 1
       return response.result ?? 'again'
     }
-    // The replica was behind, so pipeline fewer reads. Concurrent reads that miss together raise the backoff only once.
+    // The replica was behind, so suspend pipelining for the next reads, with exponential backoff. If it is already
+    // suspended, a concurrent read has raised the backoff, so do not raise it again.
     if (this.#toSkip === 0) this.#toSkip = this.#penalty = Math.min(2 * this.#penalty + 1, SKIPPED_MAX)
     return response === undefined ? 'too-old' : 'again'
   }

@@ -58,9 +58,9 @@ export class SqlSession {
   }
 
   /**
-   * Records the log position at which the primary served a read. A position from a different epoch (one primary's term)
-   * always replaces the recorded position. That is safe even for an old epoch, which only sends the session's next read
-   * to the primary.
+   * Records the log position at which the primary served a read. Within one epoch (the period between failovers), only
+   * a higher position is recorded. A position from any other epoch replaces the recorded one. If that epoch is stale,
+   * the only effect is that the session's next read goes to the primary.
    */
   recordRead(system: string, position: Position, instance?: string): void {
     if (instance !== undefined) {

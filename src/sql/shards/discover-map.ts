@@ -18,9 +18,9 @@ export const newestVersion = (states: ShardStates): number =>
   Math.max(0, ...[...states.values()].map(({ version }) => version))
 
 /**
- * Reconstructs the shard map from the hash slots that each shard records as its own. Returns a string with the reason
- * if those records are inconsistent. The map has a `move` if a move was interrupted between the commits on its two
- * shards.
+ * Reconstructs the shard map from each shard's own record of its hash slots. Returns an error message instead if the
+ * records are inconsistent. The map's `move` is set if a move of rows committed on the source shard but not on the
+ * target.
  *
  * A shard that was never used gets the slots that the `stored` map assigns to it, unless another shard owns them.
  */
@@ -54,8 +54,8 @@ export function discoverMap(
   const move = interruptedMove(unowned, states)
   if (move === undefined)
     return `${unowned.length} of ${SLOTS} slots are on none of ${shards.join(', ')}. Name every shard that has rows, and check the addresses. If a rebalance was interrupted, call it again with the store that it used`
-  // Record the version before the interrupted move. The source shard's own version then differs from the map's, so
-  // cross-shard queries wait until the move is recovered.
+  // Give the source shard its map version from before the interrupted move. That differs from the version stored on the
+  // shard, so cross-shard queries fail their version check and wait until the move is recovered.
   changedAt[move.from] = newest - 1
   return { ...known, version: newest - 1, slots: owners.map((owner) => owner ?? move.from), move }
 }

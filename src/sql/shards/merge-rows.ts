@@ -23,8 +23,8 @@ export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
 }
 
 /**
- * Merges the results of all shards into what one database would return. If the statement and results do not determine
- * that, it throws an error with the reason.
+ * Merges the results of all shards into the result that a single database would return. Throws, with the reason, if
+ * they cannot be merged exactly.
  */
 export function mergeRows<Result extends ShardResult>(
   results: readonly Result[],

@@ -15,8 +15,8 @@ export interface SortKey {
 /** How a dialect tokenizes and checks a statement. */
 export interface Grammar {
   /**
-   * Yields lower-case words, identifiers in double quotes, string literals with a leading single quote, punctuation,
-   * and parameters as `$1`.
+   * Tokenizes SQL into a form common to all dialects. Words are lower-case, quoted identifiers use double quotes,
+   * string literals start with a single quote, and parameters look like `$1`. Punctuation is yielded too.
    */
   readonly wordsOf: (text: string) => Iterable<string>
   /** Normalizes a column name to the form that `wordsOf` yields. */
@@ -79,8 +79,8 @@ export interface MergePlan {
   readonly cut: Words | undefined
   readonly grouped: GroupAliases | undefined
   /**
-   * Whether the statement contains a division. That matters for merging, because a database computes more digits of a
-   * quotient than it returns.
+   * Whether the statement contains a division. If so, each shard may have rounded its decimal results, so they cannot
+   * be merged exactly.
    */
   readonly divides?: boolean
 }
@@ -149,8 +149,8 @@ function checkResult(
 }
 
 /**
- * Rejects a statement whose rows do not all come from a sharded table, because every shard would return its own copy of
- * such rows.
+ * Rejects a cross-shard query that can return rows that do not come from a sharded table. Every shard would return
+ * those rows, so the merged result would have duplicates.
  */
 function checkSource(
   words: Words,
@@ -161,8 +161,8 @@ function checkSource(
   const ways = Object.values(combine ?? {})
   const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
   if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
-  // Every shard will return its own copy of some rows. Allow that for `distinct`, `min` and `max`, which duplicates do
-  // not affect, provided that the rows are the same on every shard.
+  // The query does not read from a sharded table, so the shards return duplicates. That is harmless for `distinct`,
+  // `min` and `max`, if there is no join or subquery that could make the rows differ between shards.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
   refuseMerge(
@@ -260,7 +260,7 @@ function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, 
   let depth = 0
   for (const [i, word] of words.entries()) {
     const [before, next] = [words[i - 1], words[i + 1]]
-    // "is distinct from" is a comparison, and any word after a dot is an identifier.
+    // A word is not a clause keyword if it follows a dot, or is part of the operator `is distinct from`.
     const isKeyword =
       before !== '.' &&
       !(word === 'distinct' && next === 'from') &&
@@ -282,8 +282,8 @@ function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, 
 }
 
 /**
- * Each aggregate must be a whole column, and `combine` must specify the matching way to merge it. Returns whether there
- * are any aggregates.
+ * Checks that each aggregate is selected by itself, not inside an expression, and that `combine` names the right way to
+ * merge it. Returns whether there are any aggregates.
  */
 function checkAggregates(
   selected: readonly Words[],
@@ -303,7 +303,8 @@ function checkAggregates(
     const how =
       COMBINED_BY.get(name) ??
       refuseMerge(`the results of ${name}() can't be combined`, 'select the rows instead')
-    // Casting a sum may round each shard's partial result. A count is an integer, so its cast is safe.
+    // Allow only a bare aggregate, or a count cast to an integer type. Casting a sum could round each shard's partial
+    // result.
     if (!/^(\w+( filter)?|count( filter)? : : (int[48]?|integer|bigint))$/.test(outsideBrackets(term)))
       refuseInside(name)
     if (selected.length !== names.length)

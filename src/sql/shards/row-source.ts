@@ -4,7 +4,10 @@ type Words = readonly string[]
 /** A token, or the contents of a pair of parentheses. */
 type Node = string | readonly Node[]
 
-/** Built-in sources that produce the same rows on every shard. */
+/**
+ * Matches built-in table functions, such as `generate_series`, that read no table and so return the same rows on every
+ * shard.
+ */
 const GENERATOR = /^(generate_(series|subscripts)|unnest|jsonb?_\w+|regexp_\w+|string_to_table|xmltable)$/
 const AFTER_FROM = /^(where|group|order|limit|window)$/
 
@@ -15,7 +18,10 @@ export interface RowSourceRules {
    */
   readonly tables: ShardTables | undefined
   readonly fold: (name: string) => string
-  /** Whether the unmatched rows of an outer join, which every shard adds, leave the result unchanged. */
+  /**
+   * Whether the query's result is unaffected by the null-padded rows of an outer join. Each shard produces such rows
+   * separately, so they may be duplicated.
+   */
   readonly ignoresUnmatched: boolean
 }
 

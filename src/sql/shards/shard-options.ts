@@ -12,7 +12,10 @@ export interface MergeOptions {
    */
   readonly orderBy?: string
   readonly limit?: number
-  /** Merges rows that are equal in all other columns, and specifies the aggregate for each listed column. */
+  /**
+   * Maps each aggregate column to the function that merges the shards' values, such as `{ total: 'sum' }`. Rows are
+   * grouped by all other columns.
+   */
   readonly combine?: Readonly<Record<string, 'sum' | 'min' | 'max'>>
 }
 

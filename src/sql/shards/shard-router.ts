@@ -39,8 +39,8 @@ export function refuseUnowned({ from, to }: SlotMove): never {
 export interface ShardDialect {
   readonly shards: readonly string[]
   /**
-   * Creates Dure's bookkeeping tables on a shard that lacks them, and returns the log position that a replica must have
-   * replayed to have them.
+   * Creates Dure's bookkeeping tables on a shard if they are missing. Returns the log position that a replica must
+   * reach to see the tables.
    */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
   readonly requirePosition: (shard: string, position: Position) => void
@@ -99,7 +99,8 @@ export class ShardRouter {
       },
       refresh: async () => {
         const nowMs = performance.now()
-        // If the shard map was last reloaded long ago, this is a new wait for moving rows, so it gets a new deadline.
+        // Reloads in quick succession are retries for the same move of rows, and share one deadline. After a long gap,
+        // start a new deadline.
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
@@ -140,8 +141,8 @@ export class ShardRouter {
   }
 
   /**
-   * Returns a shard map at least as recent as the one that routed the session's last write. With an older map, a
-   * lagging replica of the rows' former shard could serve a read without that write.
+   * Returns a shard map at least as recent as the one that routed the session's last write. An older map could route a
+   * read to the shard that the rows have left, where a lagging replica would return them without that write.
    */
   currentMap(): Promise<StoredMap> {
     this.#map ??= this.#read({ discovers: true })
@@ -219,9 +220,9 @@ export class ShardRouter {
   async #resolve(tables: ShardTables): Promise<StoredMap> {
     const { map } = await this.#use(await this.#discover({ isExclusive: false }))
     const version = map.version + 1
-    // Recover the move that the shard map records. Skip it if the target shard is no longer configured, which is
-    // possible if that shard owns no slots. Also skip it if the shards have a newer version, because their staging rows
-    // then belong to a later move.
+    // Recover the interrupted move that the shard map records, except in two cases. The target shard may have been
+    // removed from the configuration, which is allowed if it owns no slots. Or the shards may be at a newer version, in
+    // which case their staged rows belong to a later move.
     if (
       map.move !== undefined &&
       this.#dialect.shards.includes(map.move.to) &&
@@ -246,8 +247,9 @@ export class ShardRouter {
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
     let { map } = await (this.#map = this.#read({ discovers: false }))
     const isLate = performance.now() >= untilMs
-    // If the stored map is no newer, rebuild it from the shards, because the store may have been restored from a
-    // backup. During a move, wait until the deadline first, because the moving process is about to write a new map.
+    // A shard rejected our map, but the store has no newer one. The store may have been restored from a backup, so
+    // rebuild the map from the shards. If rows are moving, do that only after the deadline, because the move should
+    // soon store a new map.
     if (map.version <= used.version && (map.move === undefined || isLate))
       map = (await (this.#map = this.#read({ discovers: true }))).map
     if (!isLate || (map.version > used.version && map.move === undefined)) return map

@@ -15,8 +15,8 @@ export interface TransactionHandle {
   readonly id: string
   readonly lease: Lease
   /**
-   * A commit condition that holds while the coordinator's leased row exists in the store. As long as that row exists,
-   * recovery does not roll back the coordinator's undecided transactions.
+   * A condition for store writes that holds while this coordinator's registration row exists, that is, until its lease
+   * ends. Until then, recovery does not roll back the coordinator's undecided transactions.
    */
   readonly isCoordinatorAlive: Comparison
 }
@@ -27,8 +27,9 @@ interface Registration extends Omit<TransactionHandle, 'id'> {
 }
 
 /**
- * Registers this process as a two-phase commit coordinator, with one leased row in the store that covers all its
- * transactions. A transaction therefore needs no store write before its commit decision.
+ * Registers this process as a two-phase commit coordinator, by storing a row that expires with the process's lease.
+ * That one row shows recovery that all of the process's transactions are still live, so a transaction needs no store
+ * write before its commit decision.
  */
 export class Coordinator {
   readonly #context: BlockContext
@@ -43,8 +44,8 @@ export class Coordinator {
   /** Allocates a transaction id. `storeId` is the prefix of all transaction ids of this store. */
   async begin(storeId: string): Promise<TransactionHandle> {
     const current = this.#registration
-    // If the previous registration failed, ignore its error and register again. The transaction that started it has
-    // received that error.
+    // Register again if the previous registration failed. Its error can be ignored here, because an earlier `begin`
+    // call has already thrown it.
     let registration = await current?.catch(() => undefined)
     if (
       registration === undefined ||

@@ -15,8 +15,8 @@ export const ID_PREFIX = 'dure-'
 export const STORE_ID_KEY: Uint8Array = utf8(TWO_PHASE_NAME)
 
 /**
- * Returns the ids of the stores from whose backups this one was restored. Their two-phase transactions are committed or
- * rolled back only when an operator requests it.
+ * If this store was restored from backups, returns the ids of the original stores. Their unfinished two-phase
+ * transactions are recovered only when an operator requests it.
  */
 export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {
   const names: string[] = []
@@ -55,8 +55,8 @@ export const transactionId = (coordinator: string, number: number): string =>
   coordinator + number.toString(36).padStart(NUMBER_DIGITS, '0')
 
 /**
- * The key of a coordinator's fencing row. The row is attached to the coordinator's lease, and every commit decision is
- * written on condition that it is unchanged, so no decision can be written once it is gone.
+ * The key of a coordinator's fencing row, which is deleted when the coordinator's lease ends. Every commit decision is
+ * written on condition that this row is unchanged, so a coordinator that has lost its lease cannot commit.
  */
 export const coordinatorKey = (coordinator: string): Uint8Array =>
   utf8(`${KEY_PREFIX}at-work\0${coordinator}`)

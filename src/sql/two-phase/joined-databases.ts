@@ -210,8 +210,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
       const recorded = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
-      // If this write fails, keep the version `absent`. Should the row exist after all, because only the response was
-      // lost, the conditional write of the commit decision fails and all databases roll back.
+      // If this write fails, assume that the row is absent. That is safe even if the write took effect: the commit
+      // decision then fails its version check, and all databases roll back.
       version = recorded.then(
         (written) => {
           this.#writes.succeeded()
@@ -230,8 +230,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * Writes the commit decision to the store, which is the commit point. Recovery presumes an abort only after the
-   * coordinator's leased row is gone, and this write is conditional on that row, so the two cannot conflict.
+   * Writes the commit decision to the store. This write is the transaction's commit point. It succeeds only while the
+   * coordinator's fencing row exists, and recovery aborts undecided transactions only after that row is gone, so the
+   * two cannot conflict.
    */
   async #decide(handle: TransactionHandle, version: Version): Promise<void> {
     const { store, runtime } = this.#context
@@ -243,8 +244,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       cause = new Error('this process could not reach the store for too long')
     } catch (error) {
       cause = error
-      // If the store has definitely rejected the decision, roll back without writing an abort. The store might reject
-      // that too, and the rows would stay locked meanwhile.
+      // If the commit decision was definitely not written, roll back at once. Waiting to store an abort first would
+      // keep the rows locked for as long as the store rejects writes.
       const isRefused = error instanceof DureError && error.outcome === 'failed'
       if (!isRefused) outcome = await this.#resolveDecision(handle, sentAtMs)
     }
@@ -260,12 +261,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * Finds out whether the transaction committed, after the write of its commit decision ended with an unknown outcome.
-   * If no decision is stored, this writes an abort, so that the earlier write cannot succeed later.
+   * Finds out whether the transaction committed, when it is unknown whether its commit decision was written. If no
+   * decision is stored, this writes an abort, so that the earlier write cannot succeed later.
    *
-   * The decision row is also missing if recovery has committed the transaction and the row has since expired. So the
-   * result is `abort` only if the coordinator's leased row still exists and too little time has passed since `sentAtMs`
-   * for such an expiry. Otherwise it is `unknown`.
+   * A missing decision row could also mean that recovery committed the transaction and the row then expired. So the
+   * result is `abort` only if the coordinator's fencing row still exists, and `sentAtMs` is too recent for a decision
+   * row to have expired. Otherwise it is `unknown`.
    */
   async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context

@@ -17,9 +17,9 @@ import {
 } from './decision-rows.ts'
 
 /**
- * How long the decision row of a finished transaction is kept. A coordinator that is unsure whether its decision was
- * written treats a missing row as an abort, but only within half this time after the write. It therefore never mistakes
- * an expired commit decision for an abort.
+ * How long the decision row of a finished transaction is kept, for a coordinator that is unsure whether its commit
+ * decision was written. That coordinator trusts a missing row to mean "not committed" only for half this time after its
+ * write. Later, the row might have expired.
  */
 export const DONE_TTL_MS = 60 * 60_000
 const CONCURRENCY = 16
@@ -58,8 +58,8 @@ export interface FinishOptions extends CallOptions {
   /** Whether to commit or roll back a decided transaction in this recovery pass. By default, all of them are. */
   readonly isDue?: (id: string) => boolean
   /**
-   * The id of a store from whose backup this one was restored. If set, its transactions are recovered instead of this
-   * store's own.
+   * For a store that was restored from a backup: the id of the original store. If set, the original's transactions are
+   * recovered instead of this store's own.
    */
   readonly inherited?: string | undefined
   readonly onError: OnDatabaseError
@@ -79,13 +79,14 @@ export async function finishPending(
   const storeId = inherited ?? (await readStoreId(store, options))
   if (storeId === undefined) return
   const reachable = new Map(databases)
-  // First roll back the prepared transactions that can no longer commit. They certainly hold locks, whereas most
-  // decided transactions have left only their decision row behind.
+  // Roll back abandoned transactions first, because they still hold row locks. Transactions with a stored decision are
+  // less urgent, since most have already finished in every database.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
       const prepared = () =>
         database.branches.prepared(`${storeId}-`).catch((error: unknown) => {
-          // Skip this database for the rest of the recovery pass, or every transaction would wait for its timeout.
+          // Skip the failed database for the rest of this recovery pass, to avoid waiting for a timeout on every
+          // transaction.
           reachable.delete(name)
           onError(name, error)
           return []
@@ -121,7 +122,10 @@ async function readStoreId(store: KeyValueStore, options: CallOptions): Promise<
   return storeId.exists ? text(storeId.value) : undefined
 }
 
-/** Runs `work` concurrently, so that one slow response does not keep the rows of all other transactions locked. */
+/**
+ * Calls `work` for several items at a time, so that one slow transaction does not delay unlocking the rows of the
+ * others.
+ */
 async function forEachConcurrently<Item>(
   items: Iterator<Item> | AsyncIterator<Item>,
   work: (item: Item) => Promise<unknown>,
@@ -171,8 +175,8 @@ async function findAbandoned(
   const abandoned: string[] = []
   while (ids.length > 0)
     abandoned.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
-  // Check again which transactions are prepared. One that has just finished has no decision row either, and would
-  // otherwise look abandoned.
+  // Keep only the transactions that are still prepared. A transaction that finished normally in the meantime has had
+  // its decision row deleted, so it would otherwise look abandoned.
   const stillPrepared = new Set(abandoned.length === 0 ? [] : await prepared())
   return abandoned.filter((id) => stillPrepared.has(branchId(id, database)))
 }
@@ -196,10 +200,7 @@ async function filterAbandoned(
   })
 }
 
-/**
- * Runs one recovery pass, like `finishPending`, for the transactions of the stores from whose backups this one was
- * restored.
- */
+/** On a store that was restored from backups, runs one recovery pass for the transactions of each original store. */
 export async function finishInherited(
   store: KeyValueStore,
   databases: Databases,

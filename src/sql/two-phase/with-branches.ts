@@ -2,7 +2,9 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch } from '../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../ports/sql/while-open.ts'
 
-/** Runs the transaction's callback, and rejects statements that are issued after it has settled. */
+/**
+ * Calls `run` with one SQL transaction per database. Any statement issued on them after `run` has settled is rejected.
+ */
 export async function withBranches<Name extends string, Result>(
   branches: ReadonlyMap<Name, SqlBranch>,
   run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,

@@ -1,7 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, type ContextManager, ROOT_CONTEXT } from '@opentelemetry/api'
 
-/** Propagates the active span across awaits and callbacks. It binds functions, but not event emitters. */
+/**
+ * Creates an OpenTelemetry `ContextManager` that propagates the active span across awaits and callbacks. Its `bind`
+ * method supports functions, but not event emitters.
+ */
 export function activeContext(): ContextManager {
   const storage = new AsyncLocalStorage<Context>()
   return {

@@ -51,8 +51,8 @@ export class SpanBatches {
   }
 
   /**
-   * Makes one attempt to send the spans that have ended so far. It stops when a request fails, even one of an earlier
-   * flush, and never rejects.
+   * Sends the spans that have ended so far, without retrying. It gives up at the first failed request, including that
+   * of an earlier flush that it is queued behind. It never rejects.
    */
   flush(): Promise<void> {
     this.#flushes++
@@ -112,8 +112,8 @@ export class SpanBatches {
 }
 
 /**
- * Serializes a span early to bound its memory: the JSON is truncated to the limits, whereas the attributes may be of
- * any size.
+ * Serializes a span before it is due for export, to limit the buffer's memory. The span's attributes can be of any
+ * size, whereas serializing truncates them.
  */
 function serializeSpan(span: RecordedSpan): EndedSpan {
   const json = span.json()

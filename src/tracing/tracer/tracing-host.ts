@@ -1,4 +1,4 @@
-/** The services of the process that the tracer depends on. */
+/** The tracer's platform dependencies: clocks, random IDs, HTTP, warnings and a timer. */
 export interface TracingHost {
   /** Milliseconds since the Unix epoch, with fractions. */
   nowMs(): number
@@ -8,6 +8,9 @@ export interface TracingHost {
   /** Posts JSON to the collector, and resolves to the status of the response. */
   post(body: string): Promise<number>
   warn(message: string): void
-  /** Calls back each second and before the process ends, without keeping it alive. Returns a function that stops this. */
+  /**
+   * Calls `callback` every second and before the process exits, without keeping the process alive. Returns a function
+   * that cancels the calls.
+   */
   repeat(callback: () => void): () => void
 }

@@ -28,7 +28,8 @@ test('each attempt has a context of its own, above all before it', () => {
   const solo = leading()
   solo.read()
   for (let i = 0; i < 5; i++) {
-    // Both followers respond in time to keep the leader in office, but confirm no read.
+    // Both followers respond, so the leader does not step down. Their responses carry read context 0, so the read stays
+    // unconfirmed.
     solo.heartbeatResponse(2, 0)
     solo.heartbeatResponse(3, 0)
     solo.tick(50)

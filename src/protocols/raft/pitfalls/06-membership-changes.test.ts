@@ -52,7 +52,7 @@ test('a joint configuration is left although the leader that entered it is gone'
   cluster.elect(1)
   cluster.add(nodeId(4))
   cluster.change(1, { transition: 'auto', steps: [add(4), remove(3)] })
-  // All nodes learn that the joint configuration is entered, but none receives the entry that leaves it.
+  // Drop every append that carries entry 3, so that no follower receives the entry that ends the joint configuration.
   cluster.settle(
     (message) => message.type === 'append-request' && message.entries.some(({ index }) => index >= 3),
   )

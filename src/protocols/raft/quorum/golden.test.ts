@@ -38,7 +38,7 @@ function answer(one: DataDrivenCase): string {
   const isJoint = outgoing !== undefined
   const votersOutgoing = ids(isJoint && outgoing[0] !== 'zero' ? outgoing : [])
   const joint = { voters, votersOutgoing }
-  // A test case lists one index or vote per voter, in the order in which it first names the voters.
+  // The golden file lists one index or vote per voter, in this order: incoming voters, then the other outgoing voters.
   const order = [...new Set([...voters, ...votersOutgoing])]
   switch (one.command) {
     case 'committed': {

@@ -44,7 +44,7 @@ export class Cluster {
    * records only changes to that set.
    */
   add(id: NodeId, voters: readonly NodeId[] = this.#founders, config: Partial<RaftConfig> = {}): TestNode {
-    // By default each node has a fixed, distinct timeout. A test that wants randomness passes `random`.
+    // By default each node has its own fixed election timeout. A test can pass `random` to randomize it.
     const random = () => (id - 1) / 16
     const disk = new TestDisk(emptyTable(membershipOf(voters)))
     const node = new TestNode({ ...testConfig, random, ...this.#options.config, ...config, id }, disk)

@@ -4,11 +4,11 @@ export interface DataDrivenCase {
   readonly command: string
   /** The options on the test case's command line, written as `name=value` or `name=(a, b)`. */
   readonly options: ReadonlyMap<string, readonly string[]>
-  /** Words of the first line that are not options. */
+  /** The arguments on the test case's command line that are not `name=value` options. */
   readonly words: readonly string[]
   /** The first line, verbatim. */
   readonly line: string
-  /** Lines between the first one and `----`. */
+  /** The test case's input: the lines between its command line and the `----` separator. */
   readonly input: readonly string[]
   readonly expected: string
   readonly lineNumber: number

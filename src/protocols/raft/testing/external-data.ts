@@ -4,9 +4,8 @@ import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 
 /**
- * The golden files of etcd-io/raft (Apache-2.0), which are not part of this repository: under the folder that
- * `DURE_EXTERNAL_DATA` names, or `../shared/data` next to the repository. Undefined when they are not there; in
- * continuous integration that is an error.
+ * Reads the golden test files of etcd-io/raft (Apache-2.0), which are not part of this repository. They are looked up
+ * in `DURE_EXTERNAL_DATA`, by default `../shared/data`. If they are missing, this returns undefined, or throws in CI.
  */
 export function goldenFiles(
   folder: string,

@@ -66,7 +66,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
   // The disk of one node may lag far behind the others.
   const laggard = random() < 0.5 ? 1 + pick(5) : 0
   let cut = new Set<number>()
-  // A paused process receives the messages sent meanwhile when it resumes.
+  // Half of the schedules pause nodes. Messages to a paused node stay in the network until it resumes.
   const pauseWeight = random() < 0.5 ? 2 : 0
   let paused: NodeId | undefined
   const anyNode = () => [...nodes.keys()][pick(nodes.size)]!

@@ -12,7 +12,7 @@ type EffectOf<Type extends Effect['type']> = Extract<Effect, { type: Type }>
 type LogWrite = EffectOf<'persist'> | EffectOf<'compacted'>
 type TableWork = EffectOf<'read-snapshot'> | EffectOf<'write-snapshot'> | EffectOf<'install-snapshot'>
 
-/** What survives a crash. */
+/** A test node's simulated disk: the state that survives a crash. */
 export class TestDisk {
   hardState: HardState = { term: term(0), vote: undefined, commitIndex: logIndex(0) }
   base: { readonly index: LogIndex; readonly term: Term } = { index: logIndex(0), term: term(0) }
@@ -90,7 +90,8 @@ export class TestNode {
   }
 
   /**
-   * Crashes and loses unwritten data. The first `written` pending log writes reach the disk without being confirmed.
+   * Crashes the node. `written` is the number of pending log writes, oldest first, that still reach the disk. The
+   * others are lost.
    */
   crash(written: number): void {
     for (const write of this.logWrites.slice(0, written)) this.disk.write(write)

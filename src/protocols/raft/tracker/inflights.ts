@@ -24,8 +24,8 @@ export class Inflights {
   }
 
   /**
-   * Whether the window is full, so that no further append may be sent. A single message larger than the byte limit can
-   * still be sent, because this is checked before sending.
+   * Whether the window is full, so that no further append may be sent. Only messages already in flight count, so the
+   * next message may exceed the byte limit.
    */
   get isFull(): boolean {
     return this.#count === this.#limits.inflightMessagesMax || this.#bytes >= this.#limits.inflightBytesMax

@@ -30,9 +30,12 @@ export class Progress {
   lastHeardMs: number
   /** The ID of the newest round of reads for which this member has confirmed our leadership in this term. */
   readContext = 0
-  /** The earliest time for a retransmission, which limits them to the heartbeat rate however many responses arrive. */
+  /**
+   * The earliest time for the next retransmission to this member. It prevents a burst of heartbeat responses from
+   * causing a burst of retransmissions.
+   */
   retryAtMs = 0
-  /** `match` at the last check for stalled replication. */
+  /** The value of `match` at the previous retransmission check. Used to detect that replication has stalled. */
   matchAtRetry = 0
 
   constructor(id: NodeId, options: ProgressOptions) {
@@ -74,7 +77,7 @@ export class Progress {
     this.transfer = transfer
   }
 
-  /** Records an acknowledgement. Returns false if it was already known. */
+  /** Records that the member has all entries up to `index`. Returns whether `match` advanced. */
   acknowledge(index: number): boolean {
     this.inflights.freeUpTo(index)
     if (this.next <= index) this.next = index + 1

@@ -4,8 +4,9 @@ import type { SnapshotMeta } from '../message.ts'
 const SNAPSHOT_WINDOW = 4
 
 /**
- * A snapshot in flight to one follower. Chunks below `acknowledged` have arrived. Chunks below `requested` were
- * requested from the host one at a time, because only reading a chunk reveals whether another follows.
+ * The state of a snapshot transfer to one follower. `acknowledged` counts the chunks that the follower has received,
+ * and `requested` those that the leader has asked its storage to read. Chunks are read one at a time, because their
+ * total is unknown until the last one is read.
  */
 export class SnapshotTransfer {
   /**

@@ -8,9 +8,9 @@ import { inUse } from './in-use.ts'
 const SQLITE_BUSY = 5
 
 /**
- * Locks the file `lock` with an exclusive SQLite transaction that writes nothing. On Windows such a lock belongs to the
- * open file instead of the process, and the file cannot be removed or replaced meanwhile. Returns a function that
- * releases it.
+ * Locks a directory by holding an exclusive SQLite transaction, which writes nothing, on its `lock` file. On Windows
+ * this lock belongs to the open file handle, not the process, and prevents removing or replacing the file. Returns a
+ * function that releases the lock.
  */
 export async function lockOnWindows(directory: string): Promise<() => void> {
   const path = join(directory, 'lock')

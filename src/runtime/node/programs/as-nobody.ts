@@ -21,7 +21,9 @@ export const asNobody = (program: string, args: readonly string[]): readonly [st
       ]
     : [program, args]
 
-/** If this process is root, gives the files to the user `nobody`, as whom the database programs run. */
+/**
+ * If this process is root, makes the user `nobody` the owner of the files, because the database will run as that user.
+ */
 export function chownToNobody(...paths: readonly string[]): void {
   if (isRoot) for (const path of paths) chownSync(path, NOBODY, NOBODY)
 }

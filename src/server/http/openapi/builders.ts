@@ -5,8 +5,8 @@ import * as schemas from './response-schemas.ts'
 /** Helpers that build parts of the OpenAPI document from the Zod schemas that validate requests. */
 
 /**
- * Converts a Zod schema, including its `meta` annotations. `input` describes what a client sends, before defaults
- * apply.
+ * Converts a Zod schema and its `meta` annotations to JSON Schema. Pass `'input'` for a request schema, so that fields
+ * with defaults are optional.
  */
 export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): Schema {
   const { $schema: _, ...json } = z.toJSONSchema(schema, {
@@ -100,8 +100,8 @@ export function problems(...statuses: readonly ProblemStatus[]): Responses {
 }
 
 /**
- * Builds the OpenAPI error responses for the given statuses, plus those that can occur in a request that the node
- * serves without contacting the cluster.
+ * Builds the OpenAPI error responses of a route that does not contact other nodes: the given statuses, plus 403, 431
+ * and 500.
  */
 export function localProblems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(

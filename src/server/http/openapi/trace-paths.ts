@@ -59,8 +59,8 @@ const accepted = z.object({
 })
 
 /**
- * Builds the OpenAPI paths of the routes that query traces. They exist twice: for one node's spans and, for the
- * dashboard, for those of all nodes.
+ * Builds the OpenAPI paths for querying traces under `prefix`. Used for both the single-node routes and the dashboard's
+ * cluster-wide routes.
  */
 const readPaths = (prefix: string, operation: (name: string) => string, whose: string): Paths => ({
   [`${prefix}/traces`]: {

@@ -6,8 +6,8 @@ import type { Pool, PoolConnection } from 'mysql2/promise'
  * listeners. Releasing it closes it.
  */
 export async function spareConnection({ pool }: Pool): Promise<PoolConnection> {
-  // Reuse the pool's parsed settings: mysql2 does not keep the original options, and `createPool` does not accept
-  // parsed ones. They are copied because a pool stores a reference to itself in them.
+  // Construct a second pool directly from this pool's parsed config. `createPool` would need the original options,
+  // which mysql2 does not keep. The config is cloned, because each pool writes a reference to itself into its config.
   const parsed = (pool.config as { readonly connectionConfig: object }).connectionConfig
   const connectionConfig: unknown = Object.create(
     Object.getPrototypeOf(parsed),

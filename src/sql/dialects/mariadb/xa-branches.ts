@@ -21,8 +21,8 @@ const VERSION_MIN = [10, 5] as const
  */
 const NOT_KNOWN = 'ER_XAER_NOTA'
 /**
- * The error code for committing a read-only XA transaction from another connection. The transaction no longer exists
- * afterwards.
+ * The error that MariaDB returns when a prepared XA transaction wrote nothing and is committed from another connection.
+ * It is harmless: the transaction has ended.
  */
 const ONLY_READ = 'ER_XA_RBROLLBACK'
 

@@ -1,6 +1,6 @@
 import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 
-/** One of Dure's statements, sent in the same round trip as the application's. */
+/** A statement that Dure adds before or after the application's query, in the same round trip. */
 export interface ExtraStatement {
   readonly text: string
   readonly values?: string[]
@@ -36,7 +36,7 @@ type PipelineCallback = (
   progress: Readonly<Progress>,
 ) => void
 
-/** The messages of the extended protocol, as pg offers them to cursors. */
+/** The methods of pg's low-level connection that send the messages of PostgreSQL's extended query protocol. */
 type Wire = Record<'close' | 'parse' | 'bind' | 'execute' | 'sync', (message?: object) => void>
 
 /** The methods of pg's `Query` that its types leave out. */
@@ -120,8 +120,8 @@ const extend = (Base: QueryClass) =>
       const progress = { completed: 0, rows: [] }
       const joined = joinedSql(pipeline, prepared)
       let isAnswered = false
-      // Pass an object derived from `config`, because older releases of pg write the callback into the one they are
-      // given.
+      // Older releases of pg store the callback on the config object. `Object.create` keeps the caller's object
+      // unchanged.
       super(
         typeof config === 'string' ? (joined ?? config) : Object.create(config),
         values,
@@ -172,8 +172,8 @@ const extend = (Base: QueryClass) =>
     #send(wire: Wire, { name, text, values }: ExtraStatement): void {
       if (name === undefined) wire.parse({ text })
       else if (!this.#prepared.has(name)) {
-        // Close the statement name first: behind a connection pooler, another client may have prepared it. Closing an
-        // unknown name is not an error.
+        // First deallocate any prepared statement with this name, because behind a connection pooler another client may
+        // have created one. It is not an error if none exists.
         wire.close({ type: 'S', name })
         wire.parse({ name, text })
         this.#prepared.add(name)

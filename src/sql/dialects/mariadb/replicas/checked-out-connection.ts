@@ -4,7 +4,10 @@ import { type Callback, readArguments, type Statement, type StatementResult } fr
 
 /** A checked-out connection with the API of a mysql2 connection. Subclasses decide where its statements go. */
 export abstract class CheckedOutConnection extends EventEmitter {
-  /** The pool's config. `mysql2/promise` reads it to decide whether errors get their caller's stack. */
+  /**
+   * The pool's configuration. `mysql2/promise` reads it to decide whether to capture the caller's stack trace for
+   * errors.
+   */
   readonly config: unknown
   readonly #driver: Driver
 

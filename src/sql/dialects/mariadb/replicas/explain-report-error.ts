@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { codeOf } from '../server-errors.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
-/** The error codes that MariaDB returns for MySQL's replication status query, and MySQL for MariaDB's. */
+/** The error codes returned when MySQL's replication status query is sent to a MariaDB server, or the reverse. */
 const OTHER_KIND_CODES = /^ER_(PARSE_ERROR|UNKNOWN_SYSTEM_VARIABLE|UNKNOWN_TABLE)$/
 
 /**

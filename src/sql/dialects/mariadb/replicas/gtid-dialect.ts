@@ -1,7 +1,10 @@
 import type { ResultSetHeader } from 'mysql2'
 import type { ProbeQueries, Row } from '../../../replicas/probe.ts'
 
-/** What differs between MariaDB and MySQL: each has its own kind of GTID. */
+/**
+ * The queries and parsers that differ between MariaDB and MySQL, whose global transaction IDs (GTIDs) have different
+ * formats.
+ */
 export interface GtidDialect extends ProbeQueries {
   /**
    * The error message for a server that does not understand this dialect's status query, such as MySQL instead of

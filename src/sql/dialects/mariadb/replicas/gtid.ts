@@ -4,7 +4,10 @@ export interface Gtid {
   readonly at: bigint
 }
 
-/** Parses the GTIDs of one domain from a list such as `0-1-43,0-2-57`. Each domain is an independent log. */
+/**
+ * Parses a list of MariaDB GTIDs (`domain-server-sequence`), such as `0-1-43,0-2-57`. Returns only those of one
+ * replication domain, because each domain is numbered independently.
+ */
 export const gtidsOf = (text: unknown, domain: number): readonly Gtid[] =>
   String(text ?? '')
     .split(',')

@@ -7,9 +7,9 @@ import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
 /**
- * Queries a server's replication role and GTID position, using only variables that need no privileges. The column
- * `system` must be equal on a primary and its replicas. It is derived from the database name, because MariaDB has no
- * identifier for such a group of servers.
+ * Queries a server's replication role and GTID position, without needing privileges. The result column `system`
+ * identifies the replication group (a primary and its replicas). MariaDB has no such ID, so it is a hash of the GTID
+ * domain and the database name.
  */
 const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
@@ -22,9 +22,10 @@ const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as rep
 /**
  * Parses a server's replication status.
  *
- * Dure numbers the periods between failovers (epochs). MariaDB has no such number, so it is derived from the binary
+ * An epoch is the period between two failovers. MariaDB does not number epochs, so they are derived from the binary
  * log: a primary's epoch starts after the last transaction that another server wrote. A replica reports only the last
- * GTID that it applied. The replica follows a primary if that primary wrote this GTID or took over right after it.
+ * GTID that it applied. It counts as a replica of a primary if that primary wrote this GTID, or was promoted right
+ * after it.
  */
 export function readReport(row: Row): ServerReport {
   const domain = Number(row.domain)
@@ -78,9 +79,9 @@ export const mariadbDialect: GtidDialect = {
 }
 
 /**
- * The MariaDB dialect for one shard. It adds the shard's name to `system`, the key under which a session records its
- * writes, because shards on different servers often use the same database name. With a shared key, a write on one shard
- * would send reads of the other shards to their primaries.
+ * Returns the MariaDB dialect for one shard, with the shard's name added to the replication group ID (`system`). That
+ * ID comes from the database name, which shards often share. Read-your-writes is tracked per ID, so a write to one
+ * shard would otherwise force reads of the other shards to their primaries.
  */
 export function dialectOfShard(shard: string): GtidDialect {
   return {

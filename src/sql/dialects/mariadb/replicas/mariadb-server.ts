@@ -24,7 +24,7 @@ export class MariadbServer extends PooledServer<PoolConnection> {
     super(name, probe)
     this.pool = pool
     this.dialect = dialect
-    // On each new connection, forget the cached replay position: the server may have restarted at an earlier one.
+    // Forget the cached replay position: a new connection may mean that the replica restarted at an earlier position.
     pool.on('connection', () => probe.resetPosition())
   }
 
@@ -63,8 +63,8 @@ export class MariadbServer extends PooledServer<PoolConnection> {
 }
 
 /**
- * Calls `listener` when the connection's session is reset. It wraps the reset methods, because mysql2 has no event for
- * this, and applications can also call them on the connections that the pool's events expose.
+ * Calls `listener` whenever the connection's session is reset, by the pool or directly by the application. mysql2 has
+ * no event for this, so the connection's reset methods are wrapped.
  */
 function onReset(connection: PoolConnection, listener: () => void): void {
   const methods = connection as unknown as Record<string, ((...given: unknown[]) => unknown) | undefined>

@@ -62,16 +62,16 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
 }
 
 /**
- * Whether the statement may call a function. Such a statement may write, because only the server knows what a function
- * does.
+ * Whether the statement might call an SQL function. If so, even a `select` might write, because a stored function can
+ * modify data.
  */
 export const mayCall = ({ text }: Statement): boolean => text.includes('(')
 
 export const isReadOnly = (error: unknown): boolean => READ_ONLY.has(codeOf(error))
 
 /**
- * Whether an error has left the connection unusable. The connection stays usable after a server error, unless that
- * error closes it, and after errors that mysql2 raises before sending anything.
+ * Whether an error has left the connection unusable. True for fatal, network and protocol errors, and when the server
+ * ends the connection. False for ordinary SQL errors, and for errors that mysql2 raises before sending anything.
  */
 export function isBroken(error: unknown): boolean {
   const { sqlState, fatal } = error as { readonly sqlState?: unknown; readonly fatal?: unknown }

@@ -11,8 +11,9 @@ const sourcesOf = ({ executed }: Row): readonly string[] =>
   String(executed).split(/,\s*/).filter(Boolean).sort()
 
 /**
- * Reduces the executed GTID sets to one comparable log position, by adding the last sequence number of each source
- * server and tag. This works because replicas commit in the same order as the primary.
+ * Converts a server's executed GTID sets to a single log position: the sum of the last sequence numbers of all sources
+ * and GTID tags. Positions of different servers are comparable, because replicas commit in the same order as the
+ * primary.
  */
 const positionOf = (row: Row): bigint =>
   sourcesOf(row)
@@ -20,9 +21,9 @@ const positionOf = (row: Row): bigint =>
     .reduce((sum, last) => sum + BigInt(last), 0n)
 
 /**
- * Parses a MySQL server's replication status. The period between two failovers (an epoch) is identified by the primary
- * and the transactions it received from other servers. A replica belongs to that epoch if it has exactly those
- * transactions from the other servers.
+ * Parses a MySQL server's replication status. An epoch (the period between two failovers) is identified by the
+ * primary's UUID and the GTIDs that the primary inherited from other servers. A replica is in that epoch if, ignoring
+ * the primary's own GTIDs, it has exactly those inherited GTIDs.
  */
 function readReport(row: Row): ServerReport {
   if (row.mode !== 'ON' || Number(row.is_ordered) !== 1) {

@@ -21,8 +21,8 @@ export interface ReplicatedMariadbOptions extends ReplicaOptions {
   /** Required: without `kind`, `dure.databases` assumes PostgreSQL. */
   readonly kind: 'mariadb' | 'mysql'
   /**
-   * `mariadb://user:password@host:3306/database`. After a failover, Dure finds the new primary among all listed
-   * servers.
+   * The primary's URL, such as `mariadb://user:password@host:3306/database`. After a failover, Dure finds the new
+   * primary among all listed servers.
    */
   readonly primary: string
   /** mysql2 pool options other than the address, such as `connectionLimit` or `ssl`. They apply to each server. */
@@ -111,7 +111,10 @@ export class ReplicatedMariadb implements AsyncDisposable {
     return this.close()
   }
 
-  /** The servers, for the sharded database. Typed as `object`, so that users of Dure do not need the types of mysql2. */
+  /**
+   * Exposes the primary and replicas to `ShardedMariadb`. Typed as `object`, so that Dure's users do not need mysql2's
+   * types.
+   */
   get [internal](): object {
     return this.#servers
   }

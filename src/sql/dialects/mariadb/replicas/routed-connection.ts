@@ -18,9 +18,9 @@ const SETS_TRACKING = /(^|;|\*\/)\s*set\s[^;]*session_track_/i
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * The connection that the read/write splitting pool hands out. Libraries connect before they have a statement, so the
- * real connection is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary
- * connection until release, so that a transaction sees its own writes.
+ * The connection that the read/write splitting pool hands out. It acquires real connections lazily, because the right
+ * server depends on the statement. Each read borrows a replica connection. The first statement that is not a read
+ * acquires a primary connection, which is then kept until `release`, so that a transaction sees its own writes.
  */
 export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
@@ -29,7 +29,9 @@ export class RoutedConnection extends CheckedOutConnection {
   /** Settles when this connection has no reads in flight, so that a later statement cannot overtake them. */
   #reads: Promise<unknown> | undefined
   #isReleased = false
-  /** Whether a transaction may be open, which the next user of the connection would inherit. */
+  /**
+   * Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user.
+   */
   #isOpen = false
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
@@ -39,8 +41,8 @@ export class RoutedConnection extends CheckedOutConnection {
   }
 
   /**
-   * Runs a streaming query. A stream occupies its connection until all rows are read, so it uses the connection that
-   * this object holds until release, not a borrowed one.
+   * Runs a streaming query. A stream occupies a real connection until all rows are read, so that connection is kept
+   * until `release`, instead of being borrowed for one statement.
    */
   stream({ text }: Statement, command: EventEmitter): void {
     const { session } = this.#servers
@@ -76,8 +78,8 @@ export class RoutedConnection extends CheckedOutConnection {
         await this.#servers.pollNow()
         throw error
       }
-      // The server is read-only, so find the new primary and retry. That is safe because nothing has been written.
-      // Behind a proxy, a connection can stay open after its server has stopped being the primary.
+      // The server refused the write because it is no longer the primary; behind a proxy, a connection can survive a
+      // failover. Find the new primary and retry, which is safe because nothing was written.
       this.#end(true)
       await this.#servers.pollNow()
       return this.#write(statement)

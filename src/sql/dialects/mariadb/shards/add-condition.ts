@@ -11,9 +11,9 @@ const known = new StatementCache((text) => aroundCondition(text) ?? false)
  * Rewrites a select so that it returns no rows unless `condition` holds. Returns undefined if there is no safe place to
  * insert the condition.
  *
- * The condition normally goes into `having`, which also suppresses the rows of aggregates. But MariaDB then chooses its
- * index as if there were no `limit`, so a statement with a limit gets a `where` instead. That is safe because
- * cross-shard queries with both a limit and an aggregate are rejected.
+ * The condition normally goes into `having`, because an aggregate returns a row even if `where` is false. With
+ * `having`, however, MariaDB ignores `limit` when choosing an index, so a statement with a limit uses `where`. That is
+ * safe because cross-shard queries cannot have both a limit and an aggregate.
  */
 export function withCondition(
   { method, text, options, values }: Statement,
@@ -47,8 +47,8 @@ function aroundCondition(text: string): Around | undefined {
 }
 
 /**
- * The tokens outside parentheses, with their end offsets. A word after a dot is an identifier, and is returned as the
- * dot.
+ * Returns the SQL tokens outside parentheses, with their end offsets. A word after a dot, as in `t.limit`, is replaced
+ * by `.`, so that it is not mistaken for a keyword.
  */
 function outermostWords(
   text: string,

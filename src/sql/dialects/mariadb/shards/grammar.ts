@@ -5,8 +5,8 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))
 
 /**
- * The collation under which text can be merged across shards, because it compares bytewise. The others ignore case,
- * accents or trailing spaces.
+ * The collation required for text that is sorted or grouped across shards. It compares bytewise, as the merge does.
+ * Other collations ignore case, accents or trailing spaces.
  */
 export const EXACT = 'utf8mb4_nopad_bin'
 
@@ -15,8 +15,8 @@ export const AGGREGATES = setOf(
 )
 
 /**
- * The words that a cross-shard query may have before a parenthesis: keywords and built-in scalar functions. Stored
- * functions are excluded, because only administrators can see whether one is an aggregate.
+ * The keywords and built-in scalar functions that may precede `(` in a cross-shard query. Stored functions are not
+ * allowed: one could be an aggregate, which cannot be merged, and checking for that needs administrator privileges.
  */
 const SCALAR_FUNCTIONS = setOf(
   `all and any as between binary by case char datetime decimal distinct div else exists from in index interval is join key like mod not on or regexp rlike select some then using when where xor

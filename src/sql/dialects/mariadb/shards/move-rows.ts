@@ -31,7 +31,8 @@ const BATCH_ROWS_MAX = 20_000
 type Tables = readonly ShardedTable[]
 
 /**
- * Identifies the rows that one attempt to move rows between shards has copied into the target shard's staging table.
+ * Identifies a set of rows in the target shard's staging table. Each attempt to move rows between shards has its own
+ * set.
  */
 export interface StagedRows {
   readonly name: string
@@ -167,9 +168,7 @@ export interface InsertOptions {
   /** Runs SQL on the target shard, whose staging table holds the rows. */
   readonly staging: RunSql
   readonly copy: StagedRows
-  /**
-   * The expected row count and checksum of each table. If the move recorded none, the staged rows are the reference.
-   */
+  /** The expected row count and checksum of each table. If undefined, they are computed from the staged rows. */
   readonly digests: Digests | undefined
 }
 

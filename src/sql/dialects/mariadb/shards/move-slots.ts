@@ -7,7 +7,8 @@ import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
 import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
 
-// These functions change session settings, and leave transactions open when they fail. The caller always closes the connections.
+// The functions in this file change session settings, and leave transactions open when they fail. So callers must close
+// the connections afterwards.
 
 const LOCK_SECONDS_MAX = 10
 
@@ -111,8 +112,9 @@ export async function recoverMove(
       await place(from, moving.from)
       await clearStaged(from, moving)
     } catch (returning) {
-      // The source rejected the rows, so roll back and insert them on the target. If that rollback fails, give up: the
-      // lock on the source is then lost, so completing the move would be unsafe.
+      // The rows could not be restored on the source shard, so roll back to the savepoint and insert them on the
+      // target. If the rollback fails, the lock on the source is lost, so give up: completing the move without it is
+      // unsafe.
       await from('rollback to returning_rows').catch(() => Promise.reject(returning))
       await place(to, moving.to).catch((forwarding) => refuseRecovery(moving, returning, forwarding))
     }

@@ -32,7 +32,8 @@ const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
 const BINARY = 63
 const ENUM_OR_SET = 256 | 2048
 /**
- * The `decimals` value of a `double` column that is sent at full precision. With fewer, the server rounds its values.
+ * The `decimals` value in the metadata of a full-precision `double` column. A lower value means that the server rounds
+ * the column's values.
  */
 const ALL_DECIMALS = 31
 /** The longest value that MariaDB sorts in full. It sorts longer ones by a prefix only (`max_sort_length`). */
@@ -124,8 +125,8 @@ function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind,
   if (typeof value === 'number' && kind === 'integer' && !Number.isSafeInteger(value))
     refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'set pool: { supportBigNumbers: true }')
   if (!(value instanceof Date)) return
-  // Refuse values that a Date cannot hold exactly. It has no microseconds and cannot represent the hour skipped by
-  // daylight saving time, and mysql2 converts '0000-00-00' to a day in 1899 or an invalid date.
+  // Refuse values that a JavaScript Date cannot hold exactly: microseconds, times in a zone with daylight saving time
+  // (which skips an hour), and '0000-00-00' (which mysql2 turns into a day in 1899 or an invalid date).
   if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
     refuseMerge(`a Date may not hold ${name} exactly`, 'set pool: { dateStrings: true }')
 }

@@ -35,8 +35,8 @@ export async function runInSearch(search: Search, statement: Statement): Promise
     throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
   }
   const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
-  // Values can be passed as an argument or in the options: mysql2's `query` prefers the argument, and `execute` the
-  // options. For `query`, record the SQL with its values interpolated, because they may be identifiers.
+  // Pick the values as mysql2 does: `query` prefers its argument, and `execute` prefers `options.values`. For `query`,
+  // interpolate them into the recorded SQL, because a placeholder can stand for a column or table name.
   const usesTextProtocol = statement.method === 'query'
   const values = usesTextProtocol
     ? (statement.values ?? options.values)

@@ -7,17 +7,19 @@ import { isTimestamp } from './order-values.ts'
 import { isUnchangedCondition, isUnchangedSql } from './shard-schema.ts'
 
 /**
- * Caches each connection's time zone, as the row that the query `isUnchangedSql` last returned. A connection has an
- * entry only once it has returned a timestamp.
+ * Caches each connection's time zone (a result row of `isUnchangedSql`). It is cached only once a query on the
+ * connection has returned a `timestamp` column.
  */
 const zones = new WeakMap<PoolConnection, Row>()
 const NO_ZONE: Row = { zone: '' }
 
 /**
- * Runs one statement of a cross-shard query, and verifies that the shard has not gained or lost rows through a move
- * since shard map `version`. The check is added to the statement as a condition, so any returned row proves it. A
- * second query is needed if no rows are returned, and for the first timestamps on a connection, whose time zone is not
- * known yet.
+ * Runs one statement of a cross-shard query, and verifies that no rows have moved to or from the shard since shard map
+ * `version`.
+ *
+ * The check is added to the statement as a condition, so a non-empty result shows that it passed. The check runs as a
+ * second query if the result is empty, or if the result has timestamps and the connection's time zone is not cached
+ * yet.
  */
 export async function readForSearch(
   connection: PoolConnection,
@@ -38,8 +40,9 @@ export async function readForSearch(
 }
 
 /**
- * Returns undefined for a syntax or access error (SQLSTATE class 42), and rethrows others. The statement has not run,
- * so the caller sends it again without Dure's added condition, and the error then quotes the application's own SQL.
+ * Returns undefined for a syntax or access error (SQLSTATE class 42), and rethrows others. Such a statement has not
+ * run. The caller resends it without the shard ownership condition, so that the error quotes the application's original
+ * SQL.
  */
 function unlessMalformed(error: unknown): StatementResult | undefined {
   if ((error as { readonly sqlState?: string }).sqlState?.startsWith('42')) return undefined

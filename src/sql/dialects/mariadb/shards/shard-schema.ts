@@ -76,8 +76,9 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
 }
 
 /**
- * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`.
- * Current ownership is not enough: a slot that has just moved back may have been absent during the preceding read.
+ * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`. It
+ * runs after a read. Checking only current ownership would miss a slot that moved away during the read and then moved
+ * back.
  */
 export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
@@ -91,7 +92,7 @@ export const lockSlotSql = (slot: number, version: number): string =>
 
 /**
  * Builds a query that returns a row if the shard has not gained or lost hash slots since shard map `version`. The row
- * identifies the connection's time zone by the local time of midnight UTC in January and in July.
+ * also describes the connection's time zone, as the local times of two fixed instants in January and July.
  */
 export const isUnchangedSql = (version: number): string =>
   `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone,

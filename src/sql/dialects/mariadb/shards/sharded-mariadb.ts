@@ -126,8 +126,8 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   /**
-   * Queries all shards and merges the results (scatter-gather). `run` is called for each shard and may be called again.
-   * It returns mysql2's result, or the rows.
+   * Queries all shards and merges the results (scatter-gather). `run` is called once per shard, and again if rows move
+   * between shards meanwhile. It must return mysql2's result, or the rows.
    *
    * Guarantee: the same as for `ShardedDatabase.search`.
    */
@@ -212,8 +212,8 @@ export class ShardedMariadb implements AsyncDisposable {
       const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
       return { shard, rows, text, values, fields, serverZone, isLocalTime }
     } catch (error) {
-      // Detect a shard move by the flag rather than by the error's type, because libraries wrap the errors that a pool
-      // throws.
+      // Use the `hasMoved` flag to tell whether the query failed because rows moved to another shard. The error's type
+      // is unreliable, because ORMs wrap the errors that a pool throws.
       if (search.hasMoved) return undefined
       throw error
     }
@@ -226,8 +226,8 @@ export class ShardedMariadb implements AsyncDisposable {
   async #refuseShadowed(shard: string, grouped: GroupAliases): Promise<void> {
     const text =
       'select lower(column_name) as name from information_schema.columns where lower(table_name) in (?)'
-    // Leave out string literals: they are never table names, and comparing one that has an emoji with the catalog
-    // fails.
+    // Leave out string literals. They are never table names, and a literal with an emoji would make the catalog query
+    // fail.
     const words = grouped.sources.filter((word) => !word.startsWith("'"))
     const [rows] = await this.#databases
       .get(shard)!

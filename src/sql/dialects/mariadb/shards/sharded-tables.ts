@@ -15,7 +15,10 @@ export interface ShardedTable {
   readonly literalOf: (id: string) => string
   /** The quoted column list, without generated columns. */
   readonly columns: string
-  /** An expression that renders a row as the values of an insert, or null if that exceeds the server's size limit. */
+  /**
+   * An SQL expression that formats a row as the `(…)` value list of an `insert`. It evaluates to null if the text
+   * exceeds the server's size limit.
+   */
   readonly content: string
   /** A description of the schema, which must be equal on both shards. */
   readonly shape: string

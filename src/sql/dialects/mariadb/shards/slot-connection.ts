@@ -52,7 +52,10 @@ export class SlotConnection extends CheckedOutConnection {
    * has to start on another shard.
    */
   #settings: Statement[] = []
-  /** Serializes statements, so that one sent without awaiting cannot run after an error has ended the transaction. */
+  /**
+   * The tail of the promise chain that runs statements one at a time. Without it, a statement that the caller queued
+   * without awaiting could run after an earlier error had ended the transaction.
+   */
   #lastStatement: Promise<unknown> = Promise.resolve()
   #isReleased = false
   #isDestroyed = false
@@ -168,8 +171,8 @@ export class SlotConnection extends CheckedOutConnection {
   }
 
   /**
-   * Throws if MariaDB has rolled the transaction back, as it does after a deadlock. Otherwise each further statement
-   * would autocommit.
+   * Throws if MariaDB has rolled the transaction back, as it does after a deadlock. Without this check, the remaining
+   * statements would each autocommit.
    */
   async #requireOpen(): Promise<void> {
     if (this.#transaction === 'doubted') {

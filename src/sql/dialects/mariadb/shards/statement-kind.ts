@@ -18,8 +18,9 @@ const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
 ]
 
 /**
- * Classifies a statement, and rejects any that is not known to leave a transaction open. Many cause an implicit commit
- * in MariaDB, which would release the lock that keeps the rows from moving to another shard.
+ * Classifies a statement, and throws for anything except ordinary reads, writes and transaction control. Many other
+ * statements commit implicitly in MariaDB, which would release the lock that keeps the rows from moving to another
+ * shard.
  */
 export function kindOf(text: string): StatementKind {
   const words = [...wordsOf(text)]

@@ -47,7 +47,10 @@ export const parameterOf = (url: string, name: string): string | undefined =>
 export const isWellFormed = (url: string): boolean =>
   isPostgresUrl(url) && splitHosts(url).every((each) => URL.canParse(each.replace('@/', '@localhost/')))
 
-/** The client settings for a URL with one host, with `sslmode` in the meaning that libpq gives it. Reads the certificate files. */
+/**
+ * Parses a single-host URL into pg client settings, interpreting `sslmode` as libpq does. It reads any certificate
+ * files that the URL names.
+ */
 export function clientSettingsOf(url: string, sslmode: string | undefined): ConnectionOptions {
   const sslrootcert = parameterOf(url, 'sslrootcert') === 'system' && { sslrootcert: undefined }
   return parse(withParameters(url, { sslmode, uselibpqcompat: undefined, ...sslrootcert }), {

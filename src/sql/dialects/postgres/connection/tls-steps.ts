@@ -9,7 +9,8 @@ export interface TlsStep {
   readonly sslmode: string | undefined
   readonly follows?: (error: unknown) => boolean
   /**
-   * A warning to log if a connection succeeds with this setting, because pg alone would have refused the connection.
+   * A warning to log if a connection succeeds with this setting. Set for fallbacks that are less secure than pg
+   * normally allows.
    */
   readonly warning?: string
 }
@@ -20,18 +21,18 @@ const isUntrusted = (error: unknown): boolean =>
   /CERT|UNABLE_TO_VERIFY|INVALID_(CA|PURPOSE)/.test(String((error as { code?: unknown } | undefined)?.code))
 const lacksTls = (error: unknown): boolean => /does not support SSL/.test(messageOf(error))
 /**
- * These two recognize a `pg_hba.conf` rejection of an encrypted or an unencrypted connection. Before PostgreSQL 14, the
- * messages said "SSL on" and "SSL off".
+ * These two functions detect that `pg_hba.conf` rejected an encrypted or an unencrypted connection, respectively. "SSL
+ * on" and "SSL off" are the wording before PostgreSQL 14.
  */
 const refusesTls = (error: unknown): boolean => /pg_hba.*SSL (encryption|on)/.test(messageOf(error))
 const refusesPlaintext = (error: unknown): boolean => /pg_hba.*(no encryption|SSL off)/.test(messageOf(error))
 
 /**
- * The ways to connect that the `sslmode` of a URL allows, the most secure first.
+ * Returns the TLS settings to try for a URL's `sslmode`, the most secure first.
  *
- * libpq verifies no certificate for `prefer` and `require`, and no host name for `verify-ca`, whereas pg verifies both
- * in all these modes. So full verification is tried first, and libpq's weaker meaning is a fallback with a warning.
- * `uselibpqcompat=true`, which pg defines, selects libpq's meaning without the warning.
+ * pg and libpq disagree on `prefer`, `require` and `verify-ca`. pg always verifies the certificate and the host name.
+ * libpq verifies neither, except the certificate for `verify-ca`. So full verification is tried first, then libpq's
+ * behaviour with a warning. pg's URL parameter `uselibpqcompat=true` selects libpq's behaviour without the warning.
  */
 export function tlsStepsOf(url: string, hasSslSetting: boolean): readonly TlsStep[] {
   const isDecided = hasSslSetting || /[?&]ssl(cert|key|rootcert|negotiation)?=/.test(url)

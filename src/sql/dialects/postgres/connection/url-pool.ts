@@ -32,9 +32,9 @@ const SESSION_CHECKS: Readonly<Record<string, string>> = {
 }
 
 /**
- * A pool of pg for a URL as libpq reads it: with several hosts, `target_session_attrs`, `connect_timeout` and the
- * fallbacks of `sslmode`. Nothing is connected yet. `connectMs` limits each attempt to connect, but not the wait for a
- * free connection.
+ * Creates a pg pool that supports libpq's URL features: several hosts, `target_session_attrs`, `connect_timeout` and
+ * `sslmode` fallbacks. It does not connect yet. `connectMs` limits each connection attempt, but not the wait for a free
+ * connection.
  */
 export function urlPool(driver: Driver, url: string, settings: PoolConfig, connectMs: number): UrlPool {
   const routes = new Routes(url, settings.ssl !== undefined)

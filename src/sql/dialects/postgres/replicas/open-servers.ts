@@ -33,8 +33,8 @@ export function openServers({
   limits,
   onStatus,
 }: OpenServers): PostgresServers {
-  // Expand multi-host URLs and remove duplicates. Each server is asked for its role, so a host that appears in several
-  // host lists is only one server.
+  // Expand multi-host URLs, and keep one entry for a host that several of them list. It does not matter which URL
+  // listed it, because Dure asks each server whether it is the primary.
   const hosts = urls.flatMap((url) => splitHosts(url).map((each) => ({ url: each, isListed: each !== url })))
   const distinct = hosts.filter(
     ({ url, isListed }, i) =>

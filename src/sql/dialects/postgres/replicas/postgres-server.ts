@@ -14,7 +14,7 @@ export class PostgresServer extends PooledServer<PoolClient> {
     this.#report = report
     this.pool = pool
     pool.on('connect', () => {
-      // On each new connection, forget the cached replay position: the server may have restarted at an earlier one.
+      // Forget the cached replay position: a new connection may mean that the replica restarted at an earlier position.
       this.probe.resetPosition()
     })
   }

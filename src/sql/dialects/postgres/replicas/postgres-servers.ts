@@ -14,11 +14,11 @@ const CANCELLED = '57014'
 /** The SQLSTATE of a write on a read-only server. */
 export const READ_ONLY = '25006'
 /**
- * The SQLSTATEs for a missing table or schema, and for a row that was deleted after the transaction's snapshot. From a
- * shard ownership check, they mean that the shard does not own the rows.
+ * The SQLSTATEs with which a shard ownership check fails if the shard does not own the rows: Dure's table or schema is
+ * missing, or the hash slot's row was deleted after the transaction's snapshot.
  */
 const MISSING = /^(42P01|3F000|40001)$/
-/** The SQLSTATE of an unknown prepared statement. Connections lose theirs behind some connection poolers. */
+/** The SQLSTATE for an unknown prepared statement. It occurs behind connection poolers that do not preserve them. */
 const NOT_PREPARED = '26000'
 /** Ends the implicit transaction of a pipeline, so that the next statement gets a new snapshot at any isolation level. A `commit` alone would log a warning. */
 const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
@@ -36,9 +36,9 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   #configured: PoolClient | undefined
 
   /**
-   * Pins reads to the primary after a statement has changed a session setting, until that connection ends. This applies
-   * to a pool with `max: 1`, where pg runs every statement on the same connection, so the application can expect the
-   * setting to affect later reads. Replica connections do not have the setting.
+   * If a statement changes a session setting and the pool has `max: 1`, sends all reads to the primary until that
+   * connection ends. With a single connection, the application can expect the setting to affect later reads, but
+   * replica connections would not have it.
    */
   recordStatement(client: PoolClient, text: string): void {
     if (this.all[0]!.pool.options.max !== 1) return
@@ -90,8 +90,8 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     return (_, done) =>
       sendPipeline(client, { before, config, values, after }, (error, result, { completed, rows }) => {
         if (error) {
-          // If the pipeline failed partway through the statements before the read, the connection may be left in a
-          // transaction. Report an error that makes the pool close it.
+          // The statements pipelined before the read include `begin` and `commit`, so a failure among them may leave a
+          // transaction open. Report an error that makes the pool close the connection.
           if (completed > 0 && completed < before.length)
             return done(new Error('the position check before a read was interrupted', { cause: error }))
           if (isBroken(error) || this.isFinal(error)) return done(error)
@@ -157,9 +157,9 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
 }
 
 /**
- * Queries the WAL position that covers this connection's commits. A commit is normally flushed before it returns, so
- * the flush position suffices. With `synchronous_commit` off, only the insert position is certain to cover it. Replicas
- * may take longer to reach that one, because it includes WAL that has not been sent yet.
+ * Builds a query for a WAL position that includes all of this connection's commits. Normally that is the flush
+ * position. With `synchronous_commit` off, a commit may not be flushed yet, so the insert position is used. The flush
+ * position is preferred because replicas reach it sooner: unflushed WAL is not sent to them.
  */
 export const positionSql = (isAsync: boolean): string =>
   `select pg_wal_lsn_diff(case when ${isAsync} or current_setting('synchronous_commit') = 'off'

@@ -7,10 +7,12 @@ const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bi
   pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version`
 
 /**
- * Queries a server's system identifier, replication role, WAL position and timeline. A database user without access to
- * `pg_stat_wal_receiver` sees a new timeline only when the replica writes it to its control file, within
- * `checkpoint_timeout`. Clones share the system identifier, so the start time distinguishes them. A primary's timeline
- * is the first eight hexadecimal digits of its WAL file name.
+ * Queries a server's system identifier, replication role, WAL position and timeline. It also returns the start time, to
+ * tell apart cloned servers, which share a system identifier.
+ *
+ * A primary's timeline is the first eight hexadecimal digits of its WAL file name. A replica's comes from
+ * `pg_stat_wal_receiver`. If the user may not read that, it comes from the control file, which can lag by up to
+ * `checkpoint_timeout`.
  */
 const REPORT_SQL = `
 select system_identifier::text as system, ${ROLE_COLUMNS},
@@ -60,12 +62,12 @@ export const lsnOf = (at: bigint): string =>
   `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
 
 /**
- * Builds a query for a replica's replay position. It first sleeps up to three times for 1 ms while the replica is
- * behind `at`. A longer wait could delay replay, because the statement holds a snapshot.
+ * Builds a query for a replica's replay position. While the replica is behind `at`, it sleeps for 1 ms, up to three
+ * times. A longer wait could delay replay, because the statement holds a snapshot.
  *
- * `pg_is_wal_replay_paused()` is included because it fails on a server that has been promoted to primary, which skips
- * the read that is pipelined after this query. On a primary, that read could write through a view, and a retry would
- * repeat the write.
+ * `pg_is_wal_replay_paused()` makes the query fail if the replica has been promoted, so that the server skips the read
+ * pipelined after it. That read might write through a view. A primary would accept the write, and a retry would repeat
+ * it.
  */
 export const waitForPositionStatement = (at: bigint): ExtraStatement => ({
   name: 'dure_place_soon',

@@ -12,8 +12,8 @@ export function isReadOnlyStatement(text: string, isSideEffectFree: (name: strin
       isFirst = false
     }
     if (word === '(' && isCall(before) && !isSideEffectFree(nameOf(before))) return false
-    // A write keyword, a second statement or unreadable input rules out a replica, and so does a row lock such as `for
-    // update`. A lock is recognized by the word after "for", which also occurs in substring(… for …).
+    // Use the primary for a write keyword, a second statement, input that cannot be tokenized (''), or a row lock such
+    // as `for update`. `for` alone does not imply a lock, because it also occurs in `substring(… for …)`.
     if (WRITE_KEYWORDS.has(word) || word === ';' || word === '') return false
     if (before === 'for' && LOCK_KEYWORDS.has(word)) return false
     before = word

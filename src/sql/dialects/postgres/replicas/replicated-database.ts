@@ -90,7 +90,10 @@ export class ReplicatedDatabase implements AsyncDisposable {
     return this.close()
   }
 
-  /** The servers, for the sharded database. Typed as `object`, so that users of Dure do not need the types of pg. */
+  /**
+   * Exposes the primary and replicas to `ShardedDatabase`. Typed as `object`, so that Dure's users do not need pg's
+   * types.
+   */
   get [internal](): object {
     return this.#servers
   }

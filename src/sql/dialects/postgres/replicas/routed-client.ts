@@ -58,9 +58,9 @@ export async function readWithOwnershipCheck(
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * The client that the read/write splitting pool hands out. Libraries connect before they have a statement, so the real
- * connection is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection
- * until release, so that a transaction sees its own writes.
+ * The client that the read/write splitting pool hands out. It acquires real connections lazily, because the right
+ * server depends on the statement. Each read borrows a replica connection. The first statement that is not a read
+ * acquires a primary connection, which is then kept until `release`, so that a transaction sees its own writes.
  */
 export class RoutedClient extends EventEmitter {
   #servers: PostgresServers
@@ -149,8 +149,8 @@ export class RoutedClient extends EventEmitter {
         void this.#servers.pollNow()
         throw error
       }
-      // The server is read-only, so find the new primary and retry. That is safe because nothing has been written.
-      // Behind a proxy, a connection can stay open after its server has stopped being the primary.
+      // The server refused the write because it is no longer the primary; behind a proxy, a connection can survive a
+      // failover. Find the new primary and retry, which is safe because nothing was written.
       this.#releaseConnection(true)
       await this.#servers.pollNow()
       return this.#write(statement)
@@ -232,8 +232,8 @@ export class RoutedClient extends EventEmitter {
     try {
       const result = await send(client, statement)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
-      // Record the write's WAL position. If that query fails, the write has still succeeded, so only send the session's
-      // next read to the primary.
+      // Record the write's WAL position, for read-your-writes. If querying it fails, do not throw, because the write
+      // has succeeded. Send the session's next read to the primary instead.
       await this.#servers.positionOf(client, this.#isAsync).then(
         (at) => this.#servers.recordWrite(report, session, at),
         () => session.markInDoubt(report.system),
@@ -264,8 +264,8 @@ export class RoutedClient extends EventEmitter {
   }
 
   /**
-   * Runs a cursor or a stream. It occupies its connection until all rows are read, so it uses the connection that this
-   * client holds until release, not a borrowed one.
+   * Runs a cursor or a stream. It occupies a real connection until all rows are read, so that connection is kept until
+   * `release`, instead of being borrowed for one statement.
    */
   async #submit(
     query: Submittable & { handleError?(error: unknown, connection: unknown): void },
@@ -286,8 +286,9 @@ export class RoutedClient extends EventEmitter {
       const { session } = this.#servers
       const { client, report } = await this.#hold()
       this.#hasWritten = true
-      // A streamed statement may write, and this class is not notified when the stream ends. So when the client is
-      // released, send the session's next read to the primary. Until then, this client's reads use the same connection.
+      // A stream might write, but its WAL position cannot be recorded, because this class does not see when it ends. To
+      // preserve read-your-writes, send the session's first read after `release` to the primary. Before `release`, this
+      // client's reads use the stream's connection anyway.
       if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
       client.query(query)
     } catch (error) {
@@ -320,7 +321,8 @@ export class RoutedClient extends EventEmitter {
     holding?.then(
       ({ client }) => {
         for (const [event, tell] of this.#listeners) client.removeListener(event, tell)
-        // Close a connection with an open transaction: its next user would write into it, and it would never commit.
+        // Close the connection if a transaction is still open. Otherwise the next user's writes would join that
+        // transaction and never be committed.
         client.release(error || client.getTransactionStatus() !== 'I')
       },
       () => undefined,
@@ -329,7 +331,8 @@ export class RoutedClient extends EventEmitter {
 
   #forwarder(event: string): (...values: unknown[]) => void {
     return (...values) => {
-      // An `error` event without a listener would crash the process. Running statements fail with their own errors.
+      // Forward `error` only if there is a listener, because an unhandled one would crash the process. Running
+      // statements still fail with their own errors.
       if (event !== 'error' || this.listenerCount('error') > 0) this.emit(event, ...values)
     }
   }

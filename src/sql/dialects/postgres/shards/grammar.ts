@@ -21,7 +21,10 @@ function refine(plan: MergePlan, select: Select): MergePlan {
   return plan
 }
 
-/** The select-list terms that may produce the result column with this name. Empty if it comes from a `*`. */
+/**
+ * Returns the select-list expressions that could produce the result column `name`. Empty if the column comes from a
+ * `*`.
+ */
 function termsCalled(name: string, { clauses, selected, names }: Select): readonly Words[] {
   const place = names.indexOf(name)
   if (place < 0) return []
@@ -35,7 +38,7 @@ function termsCalled(name: string, { clauses, selected, names }: Select): readon
   return selected.filter((_, i) => isBetween(i) && listed[i]!.map(unquoted).includes(name))
 }
 
-/** Whether the term is the plain column, optionally with a table qualifier and a collation. */
+/** Whether an expression is just the column `name`, optionally with a table qualifier and a collation. */
 function isColumn(term: Words, name: string): boolean {
   const plain = term.at(-2) === 'collate' ? term.slice(0, -2) : term
   return unquoted(plain.at(-1)!) === name && plain.every((word, i) => i % 2 === 0 || word === '.')

@@ -21,8 +21,8 @@ const isMoving = (alias: string, { key }: ShardedTable): string =>
   `exists (select from pg_temp.dure_moving m where m.id = ${alias}.${key}::text collate "C")`
 
 /**
- * Builds a query for the text form of each row that moves to another shard. It uses `moved.*`, which means the whole
- * row even if the table has a column called `moved`.
+ * Builds a query that returns, as text, each row that moves to another shard. It casts `moved.*` instead of the bare
+ * alias `moved`, which could be mistaken for a column of that name.
  */
 const movingRows = (table: ShardedTable): string =>
   `select (moved.*)::text as content from ${table.relation} moved where ${isMoving('moved', table)}`
@@ -97,7 +97,8 @@ async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): 
     const [child, parent] = [reference.child, reference.parent].map((name) =>
       tables.find((table) => table.name === name),
     )
-    // A referencing table that is not sharded can appear here only if the schema has changed since it was checked.
+    // Refuse the move if the referencing table is not sharded. That is possible only if the schema changed after
+    // `checkMovable`.
     if (child === undefined) refuseSplitReference(reference.child, reference.parent, move)
     const parents = `${parent!.relation} parent where ${isMoving('parent', parent!)}`
     // Lock the referenced rows that are moving, so that no other transaction can add a reference after the check.
@@ -138,8 +139,8 @@ async function* fetchAll(runSql: RunSql, query: string, count: number): AsyncIte
 export const literalOf = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
 /**
- * Computes each table's row count and checksum from the staging table, with the rows formatted as the tables would hold
- * them. Used to recover a move that recorded no checksums.
+ * Computes each table's row count and checksum from the staging table, to recover a move that recorded no checksums.
+ * Each row is cast to its table's type and back, so that its text matches the row once inserted.
  */
 export const stagedDigests = (runSql: RunSql, tables: Tables): Promise<Digests> =>
   digestsOf(

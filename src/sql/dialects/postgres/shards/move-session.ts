@@ -32,8 +32,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   row_security: 'off',
   // Do not wait forever for the locks of a transaction that the application left open.
   lock_timeout: '10s',
-  // Disable the statement and idle timeouts, because one shard is idle while the other works. If the machine that runs
-  // the move dies, TCP keepalives close its connections, which releases the locks.
+  // Disable the statement and idle timeouts: a move can take long, and one shard's transaction is idle while the other
+  // works. If the machine that runs the move dies, TCP keepalives still close its connections and release the locks.
   statement_timeout: '0',
   idle_in_transaction_session_timeout: '0',
   tcp_keepalives_idle: '30',
@@ -43,9 +43,9 @@ const SETTINGS: Readonly<Record<string, string>> = {
 }
 
 /**
- * Sets two settings based on their current values. `search_path` keeps the application's schemas, for the functions
- * that its constraints call, but after `pg_catalog`, so that they cannot shadow built-ins. `synchronous_commit` is
- * turned on if it was off, because every commit must be durable before the move's next step.
+ * Adjusts two settings for a move of rows. `pg_catalog` goes first in `search_path`, so that nothing shadows built-ins;
+ * the application's schemas stay, because constraints may call functions there. `synchronous_commit` is turned on if it
+ * was off, because every commit must be durable before the move's next step.
  */
 const DEPENDENT_SETTINGS = `select
   pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog', nullif(pg_catalog.current_setting('search_path'), ''), 'pg_temp'), true),

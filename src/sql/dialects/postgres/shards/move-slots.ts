@@ -102,8 +102,9 @@ export async function recoverMove(
       await place(from, moving.from)
       await to(CLEAR_STAGED)
     } catch (returning) {
-      // The source rejected the rows, so roll back and insert them on the target. If that rollback fails, give up: the
-      // lock on the source is then lost, so completing the move would be unsafe.
+      // The rows could not be restored on the source shard, so roll back to the savepoint and insert them on the
+      // target. If the rollback fails, the lock on the source is lost, so give up: completing the move without it is
+      // unsafe.
       await from('rollback to returning_rows').catch(() => Promise.reject(returning))
       await place(to, moving.to).catch((forwarding) => refuseRecovery(moving, returning, forwarding))
     }

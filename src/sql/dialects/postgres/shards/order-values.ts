@@ -14,8 +14,8 @@ const ORDERED_AS_STRINGS: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2
 const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
 
 /**
- * Reproduces PostgreSQL's order for types that sort alike on every server. Text order depends on locale and version, so
- * it requires the "C" collation.
+ * Returns a comparator that sorts a column as PostgreSQL does. Only types that sort identically on every server are
+ * supported. Text needs the "C" collation, because other collations depend on the server's locale and version.
  */
 function comparatorFor(
   { column, isDescending }: SortKey,

@@ -8,9 +8,8 @@ select attname::text as name from pg_attribute join pg_class c on c.oid = attrel
 union all select unnest(proargnames) from pg_proc where proname = any($1::name[])`
 
 /**
- * Rejects a `group by` on an alias that has the same name as an input column, because PostgreSQL would group by that
- * column. The result then lacks the column that distinguishes its groups, and merging the shards' results would
- * collapse them.
+ * Rejects `group by x` if `x` is both a select-list alias and a table column. PostgreSQL groups by the table column,
+ * which the result does not contain, so merging the shards' results would wrongly combine distinct groups.
  */
 export async function refuseShadowedColumns(pool: Pool, grouped: GroupAliases): Promise<void> {
   const { rows } = await pool.query<{ name: string }>(COLUMNS, [grouped.sources])

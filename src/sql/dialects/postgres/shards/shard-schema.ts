@@ -70,8 +70,9 @@ commit`
 }
 
 /**
- * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`.
- * Current ownership is not enough: a slot that has just moved back may have been absent during the preceding read.
+ * Builds a query that returns a row if the shard has owned the hash slot continuously since shard map `version`. It
+ * runs after a read. Checking only current ownership would miss a slot that moved away during the read and then moved
+ * back.
  */
 export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
   name: 'dure_has_slot',

@@ -115,7 +115,8 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   /**
-   * Queries all shards and merges the results (scatter-gather). `run` is called for each shard and may be called again.
+   * Queries all shards and merges the results (scatter-gather). `run` is called once per shard, and again if rows move
+   * between shards meanwhile.
    *
    * Guarantee: the result equals that of one database holding all rows. Each row is seen once, even during a move. A
    * query that cannot be merged exactly is rejected as `invalid`, with the reason. Each shard queries only its own
@@ -152,8 +153,8 @@ export class ShardedDatabase implements AsyncDisposable {
    * `without`: shards to drain. They can be removed from `databases` afterwards.
    *
    * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count
-   * and checksum. Writers of moving rows wait. After a failure, call it again with the same `without` to retry, or with
-   * the previous one to undo.
+   * and checksum. Writes to rows that are being moved wait. After a failure, call `rebalance` again: with the same
+   * `without` list to retry, or with the earlier list to undo the change.
    *
    * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target
    * rejects.
@@ -240,8 +241,8 @@ export class ShardedDatabase implements AsyncDisposable {
       const only = onlyStatement(asked)
       return { shard, rows: ('rows' in result ? result.rows : result) as ShardResult['rows'], ...only }
     } catch (error) {
-      // Detect a shard move by the flag rather than by the error's type, because libraries wrap the errors that a pool
-      // throws.
+      // Use the `hasMoved` flag to tell whether the query failed because rows moved to another shard. The error's type
+      // is unreliable, because ORMs wrap the errors that a pool throws.
       if (hasMoved) return undefined
       throw error
     }
@@ -279,8 +280,8 @@ const names: Names<ShardedDatabaseOptions> = {
 }
 
 /**
- * Returns the primary's current WAL position. After a move between shards, replicas behind it have not replayed the
- * move.
+ * Returns the primary's current WAL position. After rows move between shards, a replica must reach this position before
+ * it serves reads.
  */
 async function positionOf(client: PoolClient): Promise<Position> {
   return readReport((await new ReportQuery().rows(client))[0]!).position

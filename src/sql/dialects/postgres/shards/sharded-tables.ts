@@ -87,8 +87,8 @@ export async function readTables(
     const all = JSON.parse(row.columns!) as readonly Column[]
     const by = all.find((column) => column.name === key)
     if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
-    // Refuse a shard key type with decimals: the application would route by the ID 1, but a move would hash the string
-    // 1.00.
+    // Refuse a shard key type that prints with decimals. Queries would be routed by the hash of `1`, but rebalancing
+    // would place the row by the hash of `1.00`.
     if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
       refuseSchema(shard, [
         `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
