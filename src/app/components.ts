@@ -80,7 +80,9 @@ export class Components {
     return { ...this.context, log: new StoredEventLog(this.context.store), session: this.session }
   }
 
-  /** Returns the `Service` with this name. Callers without options share one instance, and so its circuit breakers. */
+  /**
+   * Returns the `Service` with this name. Callers without options share one instance, including its circuit breakers.
+   */
   service(name: string, options: ServiceOptions | undefined): Service {
     if (options !== undefined) return new Service(this.context, this.session, name, options)
     const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
@@ -98,7 +100,9 @@ export class Components {
     return this.#remoteConsumers
   }
 
-  /** Creates the deadline and idempotency handling for one middleware. */
+  /**
+   * Creates the object that an HTTP middleware uses to apply the deadlines and idempotency keys of incoming requests.
+   */
   incomingRequests(): IncomingRequests {
     return new IncomingRequests(this.context, this.session, fingerprintOf)
   }
@@ -110,8 +114,8 @@ export class Components {
     const startMs = clock.monotonicMs()
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
-    // Closing the store releases this process's lease, so it gets a minimum timeout even if closing the workers has
-    // used up all of `timeoutMs`.
+    // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
+    // time to release this process's lease.
     const leftMs = Math.max(
       Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
       Math.min(timeoutMs, CLOSE_TIMEOUT_MS),

@@ -73,7 +73,7 @@ export interface Counts {
   readonly locks: number
   /** Total time that the successful calls of `lock` waited to acquire their locks. */
   readonly lockWaitMs: number
-  /** Event store snapshots that were skipped because the state was too large. Such streams load slowly. */
+  /** Event store snapshots not saved because the state was too large. A stream without a snapshot loads slowly. */
   readonly snapshotsLeftOut: number
 }
 
@@ -130,7 +130,7 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Starts a read-your-writes session. With tokens of earlier sessions, it also sees all of their writes. See `ReadSession`.
+   * Starts a read-your-writes session. Pass the tokens of earlier sessions to see their writes too. See `ReadSession`.
    *
    * Errors: `invalid` for a malformed token.
    */
@@ -158,12 +158,12 @@ export class Dure implements AsyncDisposable {
     return clearKeyspace(this.#context, name, call)
   }
 
-  /** Deletes a keyspace with its keys, settings and indexes. Returns false if it had none of them. */
+  /** Deletes a keyspace with its keys, settings and indexes. Returns false if there was nothing to delete. */
   deleteKeyspace(name: string, call?: CallOptions): Promise<boolean> {
     return deleteKeyspace(this.#context, name, call)
   }
 
-  /** Splits a partition in two while it stays in use. Pass `{ at: '2026-04' }` for a range, or `{ partition: 3 }` for a hash ring. */
+  /** Splits a partition in two without downtime. Pass `{ at: '2026-04' }` for range partitioning, or `{ partition: 3 }` for a hash ring. */
   splitKeyspace(name: string, cut: KeyspaceCut, call?: CallOptions): Promise<KeyspaceSplit> {
     return splitAndWait(this.#context, name, cut, call)
   }
@@ -218,8 +218,8 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Joins a leader election, and runs a function while this process is the leader. When the leader is cut off, stops or closes its candidate,
-   * another process takes over and runs its own function. The function runs again each time this process is elected.
+   * Joins a leader election, and runs a function while this process is the leader. When the leader loses its connection, exits or leaves the
+   * election, another process takes over and runs its own function. The function runs again each time this process is elected.
    *
    * ```ts
    * await using billing = dure.elect('billing', async (lead) => {
@@ -229,8 +229,8 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * Guarantee: the same as for `lock`. By this process's clock, `lead.signal` fires before another process can lead. A process that was paused
-   * notices late, but its writes with `{ holding: lead }` are rejected.
+   * Guarantee: the same as for `lock`. A local timer fires `lead.signal` before another process can become the leader. In a paused process the
+   * signal fires late, but its writes with `{ holding: lead }` are rejected.
    */
   elect(name: string, run: (lead: Claim) => unknown, options?: ElectOptions): Candidate {
     return elect(this.#context, this.#components.session, name, run, options)
@@ -300,8 +300,9 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * Guarantee: each due time starts on one process. If that process dies, the run restarts elsewhere with the same `run.id`. A transaction
-   * that confirms the run commits once. The outcomes of runs are stored, and `dure schedule list` shows them.
+   * Guarantee: each scheduled run starts on only one process. If that process dies, the run restarts elsewhere with the same `run.id`. A
+   * transaction that confirms the run (marks it as done) commits only once. The outcomes of runs are stored, and `dure schedule list` shows
+   * them.
    */
   schedule(
     name: string,
@@ -324,8 +325,8 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * Guarantee: the same as for `schedule`. `mend` is called for each difference that is the same in two comparisons, `settleMs` apart. Their
-   * count and some of their keys are stored, and `dure schedule list search` shows them.
+   * Guarantee: the same as for `schedule`. `mend` is called for each difference that is still unchanged when it is checked again `settleMs`
+   * later. The number of differences and some of their keys are stored, and `dure schedule list search` shows them.
    */
   reconcile<Value>(
     name: string,
@@ -369,7 +370,7 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Reserves at several services, all or nothing (try-confirm-cancel).
+   * Reserves resources at several services, all or nothing (try-confirm-cancel).
    *
    * ```ts
    * await dure.reserve('o-1', async (parts) => {
@@ -383,7 +384,7 @@ export class Dure implements AsyncDisposable {
    * call resolves if the earlier one was confirmed.
    *
    * Guarantee: once the call resolves, every service has confirmed or eventually will. If this process dies, the services are notified by
-   * another process on the same store that has called `reserve` or `participant`. Until then they keep what they reserved.
+   * another process on the same store that has called `reserve` or `participant`. Until then the services keep what they reserved.
    *
    * Errors: `not-acquired` when a service declines, or the reservation was already cancelled; `timeout`; whatever the function throws.
    */

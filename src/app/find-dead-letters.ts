@@ -11,7 +11,7 @@ import { Dure } from './dure.ts'
  */
 export const OUTBOX = '+outbox'
 
-/** A dead-lettered job or event. An event also has its topic, and the key by which operators recognize it. */
+/** A dead-lettered job or event. Only events have `topic` and `key`. */
 export type AnyDeadLetter = DeadLetter & { readonly topic?: string; readonly key?: string }
 
 /**

@@ -7,14 +7,15 @@ import {
 import { nodeTime } from '../runtime/node/node-time.ts'
 
 /**
- * Wraps a function in a timeout, a circuit breaker and a concurrency limit. It retries if `attempts` allows that.
+ * Wraps a function in a timeout, a circuit breaker and a concurrency limit. A failed call is retried if `attempts` is
+ * above 1.
  *
  * ```ts
  * const price = guard(fetchPrice, { fallback: () => lastKnown })
  * const { value, isFallback } = await price('sku-7')
  * ```
  *
- * With a `fallback`, the result has `isFallback` beside the value. Without one, the function's errors are rethrown.
+ * With a `fallback`, the result is `{ value, isFallback }`. Without one, the function's errors are rethrown.
  *
  * Errors: `timeout` when the function did not return in time; `unavailable`, immediately, while the breaker is open; `overloaded` when too
  * many calls are waiting.

@@ -12,7 +12,7 @@ export interface NodeRuntimeOptions {
   readonly directory?: string
   /** The address to listen on, for example `127.0.0.1:9000`. Port 0 picks a free port. Omit it in a client. */
   readonly listen?: string
-  /** The node id of this process, by which its peers address it, as in a simulation (default 1). Requires `listen`. */
+  /** The node id by which peers address this process (default 1). Requires `listen`. */
   readonly nodeId?: number
   /** The addresses of the other members, by `nodeId`. Requires `listen`. */
   readonly peers?: ReadonlyMap<number, string | readonly string[]>

@@ -17,7 +17,10 @@ export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) &
   OpenWorkers
 
 export interface OpenWorkers {
-  /** Receives log entries; a pino logger fits as it is. By default warnings and errors go to stderr, rate-limited. */
+  /**
+   * Receives log entries; a pino logger works without an adapter. By default warnings and errors go to stderr,
+   * rate-limited.
+   */
   readonly logger?: Logger | undefined
   /**
    * How long this process may be unresponsive before its jobs, locks, sagas and leaderships pass to other processes:

@@ -15,7 +15,7 @@ export interface TaskOptions {
   readonly action: string
   /** If set, `dure.health()` lists the task as a worker of this kind and name until the task is closed. */
   readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
-  /** Another task of the same worker. `dure.health()` reports the failures of this task under that parent. */
+  /** The parent task in the same worker. `dure.health()` reports this task's failures as those of the parent. */
   readonly parent?: BackgroundTask | undefined
   readonly onTrouble?: OnTrouble | undefined
   /** Called with the error when the task fails permanently, in addition to `onTrouble`. Must not throw. */
@@ -64,8 +64,10 @@ export class BackgroundTask {
   }
 
   /**
-   * Calls `step` repeatedly until the signal fires or the store is closed, and then closes the task. Never rejects. A
-   * long-running step calls `succeeded` itself once it has reached the store.
+   * Calls `step` repeatedly until the signal fires or the store is closed, and then closes the task. Never rejects.
+   *
+   * A success is recorded when `step` returns, so a long-running step should call `succeeded` itself as soon as the
+   * store has responded.
    */
   async loop(signal: AbortSignal, step: () => Promise<unknown>): Promise<void> {
     const repeat = async (): Promise<void> => {
@@ -213,8 +215,8 @@ export class BackgroundTask {
       this.#options.onPermanentError?.(error)
       return 'failed'
     }
-    // `compacted` and `snapshot-expired` mean that a reader needed history that the store has discarded. It simply
-    // reads again, so the first such error is not logged.
+    // `compacted` and `snapshot-expired` mean that a reader needed history that the store has discarded. A new read
+    // normally succeeds, so the first such error is not logged.
     const isRoutine = count === 1 && (hasCode(error, 'compacted') || hasCode(error, 'snapshot-expired'))
     if (before !== undefined || isRoutine) return before
     logOf(this.#context).warn(

@@ -30,8 +30,8 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   /** The default logger. A simulated runtime has none. */
   readonly logger?: Logger | undefined
   /**
-   * If true, errors are stored without their stack traces. A stack trace contains file paths of the machine, so with it
-   * the same seed would not reproduce a simulated run on another machine.
+   * If true, errors are stored without stack traces. Simulations set this because stack traces contain local file
+   * paths, which would make the same seed give different runs on different machines.
    */
   readonly omitsStacks?: boolean
   /**

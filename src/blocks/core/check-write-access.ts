@@ -9,16 +9,17 @@ import { hasCode, isTransient } from './classify-error.ts'
 const PROBE_TIMEOUT_MS = 1_000
 
 /**
- * Checks that this client may write a worker's rows, so that the call that starts the worker can reject with a
- * permanent error, such as a missing role. It sends a commit that deletes `keys`, which must be keys in the worker's
- * ranges that never exist.
+ * Checks that this client has permission to write a worker's rows, so that starting the worker fails fast if, for
+ * example, a role is missing. The check is a commit that deletes `keys`, so pass unused keys within the worker's key
+ * ranges.
  */
 export async function checkWriteAccess({ store }: BlockContext, keys: readonly Uint8Array[]): Promise<void> {
   const operations = keys.map((key) => ({ kind: 'delete' as const, key }))
   try {
     await store.commit({ operations }, { timeoutMs: PROBE_TIMEOUT_MS })
   } catch (error) {
-    // Transient errors are ignored, because a worker may start during an outage: its loop reports that and retries.
+    // Ignore transient errors, so that a worker can start during an outage. The worker's loop then reports the outage
+    // and retries.
     if (error instanceof DureError && !isTransient(error) && !hasCode(error, 'closed')) throw error
   }
 }

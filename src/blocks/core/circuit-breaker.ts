@@ -9,11 +9,12 @@ import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
  */
 const DISTINCT_FAILURES = 5
 /**
- * The number of recent failures that the breaker considers. Older ones are forgotten, so that a few jobs that always
- * fail are not mistaken for an outage and do reach their retry limit.
+ * The number of recent failures that the breaker remembers. Forgetting older ones prevents a few jobs that always fail
+ * from adding up to an apparent outage, so those jobs still reach their retry limit.
  *
- * In an outage, each job fails once per round of retries, in an order that jitter changes. This is the smallest window
- * that always contains `DISTINCT_FAILURES` failures from a single round, and so from different jobs.
+ * The size guarantees that a real outage is detected. In an outage, each job fails once per round of retries, in random
+ * order. A window of 2n - 1 failures is the smallest that always includes n from the same round, and so from n
+ * different jobs.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
@@ -35,9 +36,7 @@ export class CircuitBreaker {
   #probes = 0
   #probeAtMs = 0
 
-  /**
-   * The breaker never opens if `outageMs` is 0, or if `attempts` is 1, because there are then no retries to protect.
-   */
+  /** The breaker is disabled if `outageMs` is 0, or if `attempts` is 1 (jobs are never retried). */
   constructor(
     clock: Clock,
     {
@@ -74,9 +73,10 @@ export class CircuitBreaker {
   }
 
   /**
-   * Whether the open breaker delays this job's retry until the job is chosen as a probe (a trial run). A first retry is
-   * never delayed, because a job that failed once by chance cannot be distinguished from those that always fail. A job
-   * that has been failing for `outageMs` is no longer delayed either, and uses up its attempts.
+   * Whether this job's retry must wait until the open breaker chooses it as a probe (a trial run).
+   *
+   * A first retry never waits, because a single failure may be unrelated to the outage. A job that has been failing for
+   * `outageMs` stops waiting too, and uses up its remaining attempts.
    */
   holdsBack({ counted, spared = 0, failedAt }: AttemptCounts): boolean {
     if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false

@@ -1,14 +1,13 @@
 import { errorDetails } from '../../foundation/error-details.ts'
 
 /**
- * Maximum length of an error summary. It is limited because it is stored with a job or an event, which may fail many
- * times.
+ * Maximum length of an error summary. Summaries are kept short because one is stored each time a job or an event fails.
  */
 const CHARACTERS_MAX = 2_000
 
 /**
- * Summarizes any thrown value in one string: its message, preceded by its name if that is more specific than `Error`,
- * and followed by its cause if that adds something. Never throws, and redacts passwords in URLs.
+ * Summarizes any thrown value as `name: message: cause`. A generic name such as `Error` is omitted, and so is a cause
+ * that the message already contains. Never throws, and redacts passwords in URLs.
  */
 export function errorText(error: unknown): string {
   const { name, message, cause } = errorDetails(error)

@@ -9,12 +9,12 @@ import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
 /**
- * The default of `outageMs`: for how long a job's failures are exempt from the retry limit while the circuit breaker is
- * open. It is longer than most outages. It must be finite, because jobs that can never succeed look like an outage if
- * no other job succeeds.
+ * The default of `outageMs`: how long a job's failures are exempt from the retry limit while the circuit breaker is
+ * open. One hour covers most outages. Without a limit, a queue in which every job is broken would look like an endless
+ * outage, and its jobs would never be dead-lettered.
  */
 export const DEFAULT_OUTAGE_MS = 60 * 60_000
-/** A compensation or a saga replay that has failed for this long makes its saga `stuck`. */
+/** A saga is marked as `stuck` once its compensation or replay has kept failing for this long. */
 export const SAGA_STUCK_AFTER_MS = 24 * 60 * 60_000
 /**
  * A projection cannot skip an event. It retries forever, and is reported as `stuck` after this many consecutive
@@ -25,7 +25,7 @@ export const PROJECTION_STUCK_AFTER_FAILURES = 3
 export const HANDLER_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 60_000, jitter: 'equal' }
 export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000, jitter: 'equal' }
 
-/** The longest delay: about a thousand years. A due time has to fit into a row key. */
+/** Maximum delay, about a thousand years. It is bounded because the resulting due time must fit into a row key. */
 export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
 /** The longest timeout that a JavaScript timer supports, about 24 days. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
@@ -110,8 +110,8 @@ export class FailurePolicy<Item> {
   }
 
   /**
-   * Calls `onError`, and returns the action that it requests. If it throws or returns no valid action, the default is a
-   * retry.
+   * Calls `onError`, and returns the action that it requests. Defaults to a retry if `onError` throws or returns no
+   * valid action.
    */
   async requestedAction(error: unknown, item: Item): Promise<FailureAction> {
     const { kind, where } = this.#handler

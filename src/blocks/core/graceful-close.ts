@@ -3,7 +3,7 @@ import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
 import { monitorOf } from './monitor.ts'
 
-/** How long `close` waits for the store to record the release of unfinished work. */
+/** How long `close` waits for the writes that hand unfinished work back to other workers. */
 const RELEASE_TIMEOUT_MS = 2_000
 
 export interface CloseOptions {
@@ -20,7 +20,7 @@ export interface Closable extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>
 }
 
-/** The two stages of a worker's shutdown. Each is called at most once, and `stop` first. */
+/** The two stages of a worker's shutdown. Each is called at most once, and `stop` is called before `release`. */
 export interface Shutdown {
   /** Stops claiming new work. Resolves when the work in flight has ended or was released. */
   stop(): Promise<void>

@@ -7,8 +7,8 @@ const IGNORED_SIGNAL_MS = 5_000
 
 /**
  * One call of a handler, which can be interrupted by a timeout, a cancellation or a shutdown. JavaScript cannot stop a
- * function, so an interruption aborts its signal and stops waiting for it. The caller then ends the claim, which fences
- * off whatever the handler still writes.
+ * running function, so an interruption only aborts the handler's signal and stops awaiting its result. The worker then
+ * releases its claim on the job or event, so the store rejects later writes that require that claim.
  */
 export class HandlerRun {
   readonly #context: BlockContext

@@ -23,7 +23,7 @@ export interface ConnectionHealth {
 }
 
 /**
- * The key that the health check reads. It is among the session rows, which every user may read, so no role is needed.
+ * The key that the health check reads. Every user may read keys with the `+session` prefix, so the check needs no role.
  */
 const PROBE_KEY = utf8('+session\0health')
 const PROBE_TIMEOUT_MS = 2_000

@@ -48,8 +48,8 @@ export class Log {
   }
 
   /**
-   * Logs a warning about an application mistake that would otherwise be reported on every call. By default equal messages
-   * are logged once.
+   * Logs a warning once per `key`, which defaults to the message. Use it for application mistakes that would otherwise
+   * be logged on every call.
    */
   warnOnce(fields: EntryFields, message: string, key = message): void {
     if (this.#warned.has(key)) return

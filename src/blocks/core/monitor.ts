@@ -17,7 +17,7 @@ export class Monitor {
   }
 }
 
-/** The part of a `BlockContext` that determines its monitor. */
+/** The fields of a `BlockContext` that `monitorOf` needs. */
 interface Monitored {
   readonly runtime: { readonly logger?: Logger | undefined }
   readonly monitor?: Monitor

@@ -5,7 +5,10 @@ interface RetryOptions {
   /** Returns the delay before the next attempt, or throws to give up. `attempt` counts from 1. */
   readonly onFailure: (error: unknown, attempt: number) => number | Promise<number>
   readonly onSuccess?: () => void
-  /** Ends a delay early. The next attempt is still made, so the operation or `onFailure` must check the signal. */
+  /**
+   * Cuts the backoff delay short. It does not stop the retries, so the operation or `onFailure` must check the signal
+   * too.
+   */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -94,8 +94,8 @@ export function elect(
     task ?? new BackgroundTask(context, { where, action: 'campaign', worker: { kind: 'election', name } })
 
   const win = (): Promise<Held> => {
-    // Each campaign uses a new lock owner id. After an outage the store may still have this process's lock row from the
-    // previous term, and with the same id, waiting behind that row would be reported as a deadlock.
+    // Use a new lock owner id for each campaign. After an outage, this process's lock row from its previous term may
+    // still exist. With the same id, the process would seem to wait for itself, which is reported as a deadlock.
     const owner = context.runtime.random.id().toString(36)
     return queues.wait(name, { permits: 1, owner, isNested: false, signal, task: campaign })
   }
@@ -116,8 +116,8 @@ export function elect(
           if (!termEnd.signal.aborted)
             await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))
         } catch (error) {
-          // An error after the leadership has ended is ignored, because it is the function's reaction to its abort
-          // signal.
+          // Ignore errors thrown after the leadership has ended: the leader's function is expected to throw when its
+          // signal is aborted.
           if (!termEnd.signal.aborted) throw error
         }
         if (!signal.aborted) recordError(span, held.lease.signal.reason)

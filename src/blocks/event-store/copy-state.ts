@@ -3,8 +3,8 @@ import { isEnumMember, kindOf } from './state-classes.ts'
 type Fields = Record<PropertyKey, unknown>
 
 /**
- * Called while a state is copied, for a class instance whose private fields cannot be copied. Returns the object to use
- * in its place.
+ * A callback for class instances with private fields, which `copyState` cannot copy itself. Returns the object that
+ * replaces the instance in the copied state.
  */
 export type CopyHidden = (instance: object, isMutable: boolean) => object
 
@@ -53,8 +53,7 @@ export function copyState<State>(original: State, copyHidden: CopyHidden): State
       const property = Object.getOwnPropertyDescriptor(value, name)!
       const isOrdinary = 'value' in property && property.enumerable && typeof name === 'string'
       if (!isOrdinary || isCollection || name === '__proto__') isPlain = false
-      // Use plain assignment only if the copy does not inherit this property, because it could call an inherited
-      // setter.
+      // Assigning to an inherited property could call a setter, so such a property is set with `defineProperty`.
       if (isOrdinary && !(name in copy)) copy[name] = copyOf(property.value)
       else if (!('value' in property)) Object.defineProperty(copy, name, property)
       else Object.defineProperty(copy, name, { ...property, value: copyOf(property.value), writable: true })
@@ -103,7 +102,10 @@ function emptyLike(value: object): object {
   return value instanceof Date ? structuredClone(value) : {}
 }
 
-/** Copies the entries of a map or a set. Returns false for an object whose content is in its properties. */
+/**
+ * Copies the entries of a Map or a Set into `copy`. Returns true for a Map, a Set or a Date, and false for any other
+ * object.
+ */
 function copyEntries(value: object, copy: object, copyOf: (value: unknown) => unknown): boolean {
   // Call the built-in `set` and `add`, because a subclass may override them.
   if (value instanceof Map) {
@@ -133,7 +135,10 @@ function copyWhole(value: object, copyHidden: CopyHidden): object | undefined {
 const constants = new WeakSet<object>()
 const CONSTANT_DEPTH_MAX = 8
 
-/** Returns whether a value is deeply frozen. Freezing does not protect maps, sets, dates or private fields. */
+/**
+ * Returns whether a value is deeply frozen. Maps, sets, dates and objects with private fields never qualify, because
+ * they stay mutable when frozen.
+ */
 function isConstant(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object' || value === null) return true
   if (!Object.isFrozen(value)) return false

@@ -176,9 +176,9 @@ export class EventStore<State, Event> {
   }
 
   /**
-   * Calls a function with the current state, appends the events that it returns, and resolves with the new state. After
-   * a conflict with another writer, the function is called again. An error that it throws is rethrown, and an empty
-   * array appends nothing. Both states are copies, which the application may mutate.
+   * Calls `decide` with the stream's current state, appends the events that it returns (if any), and resolves with the
+   * new state. After a conflict with another writer, `decide` is called again. If it throws, the error is rethrown. The
+   * state passed in and the state returned are copies, which the application may mutate.
    *
    * Errors are those of `dure.transact`. After a `timeout` with the outcome `unknown`, retry with the same
    * `idempotencyKey`.
@@ -226,7 +226,8 @@ export class EventStore<State, Event> {
     const before = this.#pending.get(stream)
     this.#pending.set(stream, done.promise)
     try {
-      // The decisions of one process on one stream run serially, because concurrent ones would only conflict.
+      // Wait for this process's previous `decide` call on the stream, because concurrent calls would conflict and
+      // retry.
       if (before !== undefined) await this.#waitFor(before, timeoutMs, signal)
       const descriptor = { name: `decide ${this.name}`, attributes: { 'dure.stream': stream } }
       return await inSpan(this.#context, descriptor, () => this.#decide(stream, rows, decision))

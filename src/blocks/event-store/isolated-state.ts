@@ -5,7 +5,7 @@ import { logOf } from '../core/monitor.ts'
 import { type CopyHidden, copyPlainState, copyState } from './copy-state.ts'
 import { factoryOf, fingerprint } from './state-classes.ts'
 
-/** A private copy of a stream's state, which application code has no reference to and so cannot mutate. */
+/** A private copy of a stream's state. Application code has no reference to it, and so cannot mutate it. */
 export interface IsolatedState<State> {
   /**
    * Returns a copy of the state for the caller. Undefined if it cannot be copied; the caller must then rebuild it from
@@ -25,8 +25,8 @@ export class StateIsolator<State> {
   readonly #where: string
   readonly #initial: IsolatedState<State>
   /**
-   * Class instances in the initial state that can be neither copied nor constructed again. All states share them,
-   * because even replaying a stream's events would start from these same instances.
+   * Class instances in the initial state that can be neither copied nor recreated with their constructor. There is no
+   * way to get a second such instance, so the states of all streams share them.
    */
   readonly #sharedByAll = new Set<object>()
 
@@ -79,8 +79,8 @@ export class StateIsolator<State> {
     }
     const { state, isPlain } = copyState(original, copyHidden)
     if (isPlain) return { take: () => ({ state: copyPlainState(state) }) }
-    // An instance that is shared instead of copied can still be mutated, for example through an array that a getter
-    // returns. Fingerprints detect that.
+    // The application can still mutate an instance that was shared instead of copied, for example through an array that
+    // a getter returns. Fingerprint each one now, so that `take` can detect a mutation.
     const fingerprints = [...shared].map((instance) => [instance, fingerprint(instance)] as const)
     const isIntact = () => fingerprints.every(([instance, before]) => fingerprint(instance) === before)
     return { take: () => (isIntact() ? copyState(state, copyHidden) : undefined) }

@@ -12,9 +12,9 @@ export interface Snapshot<State> {
 }
 
 /**
- * Encodes the application's snapshot version as a string. Older Dure releases stored it as a number, and the state as
- * plain JSON, which may have lost a Set or a NaN. A string never equals a number, so old and new releases ignore each
- * other's snapshots.
+ * Encodes the application's snapshot version as a string, so that it never matches the numeric versions that older Dure
+ * releases stored. Old and new releases must ignore each other's snapshots, because the old format was plain JSON,
+ * which loses values such as a Set or NaN.
  */
 const storedVersion = (version: number): string => `tagged-${version}`
 

@@ -8,15 +8,13 @@ import { type IsolatedState, StateIsolator } from './isolated-state.ts'
 import { decodeSnapshot, type Snapshot } from './snapshot.ts'
 import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
 
-/**
- * The state of a stream, computed from its events, as of one version of its head row (the row that holds its length).
- */
+/** The state of a stream after its first `length` events have been applied. */
 export interface Folded<State> {
   readonly isolated: IsolatedState<State>
   readonly length: number
   /** The version of the stream's head row, which changes with every append. */
   readonly version: Version
-  /** The length of the stream when a snapshot was last due. */
+  /** The stream's length at the last attempt to write a snapshot, or 0 if there is no usable snapshot. */
   readonly snapshotAt: number
 }
 
@@ -85,7 +83,7 @@ export class StreamReader<State, Event> {
     return this.remember(rows, { isolated, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
   }
 
-  /** A copy of the state, or the result of folding its events again if it cannot be copied. */
+  /** Returns a copy of the cached state. A state that cannot be copied is rebuilt by replaying the stream's events. */
   stateOf(
     rows: StreamRows,
     { isolated, length }: Folded<State>,

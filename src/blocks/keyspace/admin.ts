@@ -119,7 +119,10 @@ async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptio
   return false
 }
 
-/** Throws `invalid` if the keyspace is linked to another cluster, because its deletions would be replicated there. */
+/**
+ * Throws `invalid` if the keyspace replicates to another cluster, because clearing or deleting it would delete the keys
+ * there too.
+ */
 export async function refuseIfLinked(
   store: KeyValueStore,
   name: string,
@@ -139,7 +142,10 @@ export async function refuseIfLinked(
   )
 }
 
-/** The keys with a prefix, in batches. Each page is a new read, so that no snapshot is held while rows are deleted. */
+/**
+ * Yields all keys that start with `prefix`, in batches. Each page is a separate read, so that no snapshot stays open
+ * while the caller deletes the rows.
+ */
 async function* batchesOf(
   store: KeyValueStore,
   prefix: Uint8Array,
@@ -166,8 +172,8 @@ async function deleteRows(
   call: CallOptions,
 ): Promise<void> {
   for await (const keys of batchesOf(store, keyspacePrefix(name), call)) {
-    // In a partitioned keyspace (`consensus`), delete keys one by one: a commit over several partitions would need two
-    // rounds, and would lock its keys.
+    // In a partitioned keyspace (`copy: 'consensus'`), delete keys individually. A batch that spans partitions would
+    // need a two-phase commit, which locks the keys.
     if (settings?.copy === 'consensus') await Promise.all(keys.map((key) => store.delete(key, call)))
     else await store.commit({ operations: deletions(keys) }, call)
   }
@@ -203,7 +209,7 @@ async function sweepIndexRows(
 
 /**
  * Deletes the metadata left by a removed cross-cluster link: the write time of each key, and the replication positions.
- * A later link would otherwise replicate those keys as deletions.
+ * Otherwise a future link would find write times without keys, and replicate them as deletions.
  */
 async function deleteLinkMetadata(store: KeyValueStore, name: string, call: CallOptions): Promise<void> {
   try {
@@ -246,7 +252,7 @@ async function removeOnNodes(
         { retryable: true },
       )
     }
-    // The node does not know the keyspace yet, because it has not applied its creation. Wait and ask again.
+    // The node has not applied the creation of the keyspace yet. Wait and ask again.
     await sleep(runtime, POLL_MS, call.signal)
   }
   throw new DureError(
@@ -260,7 +266,10 @@ async function removeOnNodes(
 
 const START_OR_REMOVE = 'start each such node, or remove it with dure member remove'
 
-/** Extends a timeout's message to say that the removal may continue. `action` is undefined if no removal is known to have been requested. */
+/**
+ * Returns an error handler that adds to a timeout's message that the nodes may still finish clearing or deleting the
+ * keyspace. If `action` is undefined (no removal is known to have started), errors are rethrown unchanged.
+ */
 const explainSilence =
   (name: string, action: Action | undefined) =>
   (error: unknown): never => {

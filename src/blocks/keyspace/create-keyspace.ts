@@ -66,7 +66,7 @@ const optionNames: Names<LeaderlessOptions> = {
 /** Settings of a keyspace with primary-replica replication: writes go to one node, which forwards them to the others. */
 export interface PrimaryOptions {
   readonly copy: 'primary'
-  /** The number of replicas, each of the whole keyspace (default 3). A smaller cluster uses all its nodes. */
+  /** The number of replicas (default 3). Each holds the whole keyspace. A smaller cluster uses all its nodes. */
   readonly copies?: number
   /**
    * How many replicas, including the primary, have a write on disk before it is acknowledged (default 2). `all` means
@@ -98,16 +98,16 @@ export interface SplitOptions {
   /** For `list`: the prefixes of each partition, such as `{ asia: ['KR', 'JP'] }` for `KR/seoul` and `JP/kyoto`. */
   readonly lists?: Readonly<Record<string, readonly string[]>>
   /**
-   * Keys that are equal up to this character share a partition, so they can be changed atomically. The default is `/`
-   * for `list` and `directory`.
+   * The delimiter that ends the partition key. Keys with the same text before it share a partition, so they can be
+   * changed atomically. The default is `/` for `list` and `directory`.
    */
   readonly until?: string
 }
 
 const splitNames: Names<SplitOptions> = { split: true, partitions: true, at: true, lists: true, until: true }
 /**
- * The options that apply only to a partitioned keyspace, each with the advice to give if it is used without `split`.
- * Ignoring one would create a keyspace with other guarantees than the caller expects.
+ * Options that require `split`, each with the advice for its error message. Without `split` they are rejected, because
+ * the caller would otherwise get an unpartitioned keyspace with different guarantees.
  */
 const splitOnly = {
   partitions: 'also set split to ring',
@@ -305,9 +305,9 @@ async function writeSettings(
       )
     }
   } catch (error) {
-    // Ignore a non-retryable `unsupported` error: another client has just partitioned the keyspace, so one commit
-    // cannot cover both its keys and its settings. Rethrow a retryable one, which means that a node has not been
-    // upgraded yet.
+    // A non-retryable `unsupported` error means that another client has just created this keyspace with partitions, so
+    // one commit can no longer span its keys and its settings. Ignore it, and check the stored settings below. A
+    // retryable `unsupported` error means that a node has not been upgraded yet, and is rethrown.
     if (!(error instanceof DureError) || error.code !== 'unsupported' || error.retryable) throw error
   }
   if (await existsWithSettings(store, name, value, options)) return

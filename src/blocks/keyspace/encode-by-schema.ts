@@ -48,9 +48,9 @@ function encodeResult<Value>(
 }
 
 /**
- * Chooses which form of a value to store, so that readers, which apply the schema again, get the schema's output.
- * Storing the output keeps generated defaults stable, but would apply a transform such as `x * 100` twice. For such a
- * schema the input is stored instead.
+ * Chooses whether to store the schema's input, its output or a mix, so that reading the value through the schema
+ * reproduces `output`. The output is preferred, because it preserves generated defaults such as ids. But with a
+ * transform such as `x * 100`, a read would transform the stored output a second time, so the input is stored.
  */
 async function chooseStored<Value>(
   schema: StandardSchema<Value>,

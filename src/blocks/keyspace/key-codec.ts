@@ -39,7 +39,7 @@ export function encodeBound(keyspace: string, bound: string, name = 'key'): Uint
   return utf8(`${keyspace}\0${bound}`)
 }
 
-/** The inclusive lower bound of a keyspace. `keyspaceEnd` is its exclusive upper bound. */
+/** Returns the prefix of all stored keys of a keyspace, which is also the inclusive start of its key range. */
 export const keyspacePrefix = (keyspace: string): Uint8Array => encodeBound(keyspace, '')
 
 export const keyspaceEnd = (keyspace: string): Uint8Array => prefixEnd(keyspacePrefix(keyspace))!

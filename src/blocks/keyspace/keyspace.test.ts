@@ -28,7 +28,7 @@ async function errorOf(run: () => Promise<unknown>): Promise<DureError> {
 }
 
 describe('input validation', () => {
-  /** The keyspace as untyped JavaScript would call it. */
+  /** A keyspace without type checks, so that tests can pass invalid arguments. */
   type Untyped = Record<
     'get' | 'put' | 'delete' | 'commit' | 'list' | 'watch',
     (...given: readonly unknown[]) => Promise<unknown>

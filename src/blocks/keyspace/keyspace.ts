@@ -56,7 +56,10 @@ import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreada
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
 import { encodeJson, type ValueCodec } from './value-codec.ts'
 
-/** The result of a read. A missing key has a version too: as `ifVersion`, it means "must not exist". */
+/**
+ * The result of a read. A missing key also has a `version`; pass it as `ifVersion` to write only if the key still does
+ * not exist.
+ */
 export type Entry<Value> =
   | {
       readonly exists: true
@@ -68,8 +71,8 @@ export type Entry<Value> =
        */
       readonly siblings?: readonly Value[]
       /**
-       * In a keyspace that keeps siblings (concurrently written values), identifies the values that this read returned.
-       * Pass the entry to the next put as `replaces`.
+       * The causal context of this read, in a keyspace that keeps siblings (concurrently written values). To overwrite
+       * the values that were read, pass this entry to the next put as `replaces`.
        */
       readonly context?: string
     }
@@ -133,7 +136,8 @@ export class Keyspace<Value, Indexes = any> {
     this.#store = store
     this.#codec = codecOf(options)
     this.#isPlain = options.codec === undefined && options.schema === undefined
-    // A custom codec may have its own `schema` property that is not a Standard Schema.
+    // Use the codec's `schema` only if it is a Standard Schema. A custom codec may have an unrelated property of that
+    // name.
     this.#schema = this.#codec.schema?.['~standard'] && this.#codec.schema
     this.#consistency = options.consistency
     validateLevel(this.#consistency)
@@ -358,8 +362,8 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /**
-   * Copies the options of a write. If they have a `tx`, the write joins that transaction or is rejected, because a
-   * write that ignored it would survive a rollback.
+   * Copies the options of a write, and converts `tx` to an SQL transaction that the store can join. An unusable `tx`
+   * throws instead of being ignored, because the write would otherwise survive the caller's rollback.
    */
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
     // If `options` is not an object, return it unchanged, so that the store rejects it.

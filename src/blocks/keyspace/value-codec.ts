@@ -37,8 +37,8 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
       try {
         return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value)
       } catch (error) {
-        // A recursive schema, or the copy that is made for an asynchronous schema, traverses the value before its depth
-        // is checked, and may overflow the stack. Report that as a value that is nested too deeply.
+        // Report a stack overflow as a value that is nested too deeply. It can occur before the depth check, while a
+        // recursive schema validates the value or while the value is copied for an asynchronous schema.
         throw error instanceof RangeError && error.message.includes('call stack')
           ? nestedTooDeeply(error)
           : error

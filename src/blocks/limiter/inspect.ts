@@ -9,11 +9,11 @@ import { type Rate, unitsOf, withinWindow } from './sliding-window.ts'
 export interface KeyUsage extends Rate {
   readonly limiter: string
   readonly key: string
-  /** The units that the key has taken in the last `perMs`. */
+  /** How much of its limit (`count`) the key has consumed in the last `perMs` milliseconds. */
   readonly used: number
 }
 
-/** Lists the keys that have taken units in their current window, of one limiter or of all. */
+/** Lists the rate-limited keys that have any usage in the current window. `only` restricts the list to one limiter. */
 export async function* listUsage(
   { store, runtime }: BlockContext,
   only: string | undefined,

@@ -8,8 +8,8 @@ export const LIMITERS = '+limiter'
 export const KEY_CHARACTERS_MAX = 256
 
 /**
- * The stored usage of one rate-limited key. The rate in it is that of the latest writer, and is only shown to
- * operators.
+ * The stored usage of one rate-limited key. `count` and `perMs` record the limit that the last writer used; they are
+ * for display only.
  */
 export interface UsageRow extends Rate {
   readonly usage: Usage

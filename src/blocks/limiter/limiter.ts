@@ -22,11 +22,15 @@ import type { TakeBatcher } from './take-batcher.ts'
 export interface LimiterOptions extends Rate {}
 
 export interface TakeOptions extends CallOptions {
-  /** The units that this call takes: an integer from 0 to `count` (default 1). With 0 it only reads `remaining`. */
+  /**
+   * How many units of the limit this call consumes: an integer from 0 to `count` (default 1). Pass 0 to read
+   * `remaining` without consuming any.
+   */
   readonly cost?: number | undefined
   /**
-   * The `tx` of `dure.transact`, or an open SQL transaction: the units are taken only if it commits. Other writers of
-   * the store wait until an SQL transaction ends, so make this call its last step.
+   * A `dure.transact` transaction or an open SQL transaction. The call counts toward the limit only if the transaction
+   * commits. In an SQL transaction, make this call last, because it blocks the store's other writers until the
+   * transaction ends.
    */
   readonly tx?: JoinOptions['tx'] | undefined
 }

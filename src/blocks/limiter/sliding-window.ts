@@ -1,8 +1,8 @@
 import { limits } from '../../ports/key-value/limits.ts'
 
 /**
- * Bounds the number of entries in a key's usage history, and so the size of its row. If the limiter's `count` is
- * higher, calls that are close in time share an entry.
+ * Maximum number of entries in a key's usage history, which bounds the size of its row. If the limiter allows more
+ * calls than this per window, calls that are close in time are merged into one entry.
  */
 const ENTRIES_MAX = 64
 /** How long a key's usage row is kept after its last entry has left the window, for processes whose clock is behind. */
@@ -23,7 +23,10 @@ export interface Allowance {
   readonly retryAfterMs: number
 }
 
-/** The units that a key has taken, oldest first. `atMs` is the time of the latest call that an entry includes. */
+/**
+ * The usage history of a rate-limited key, oldest first. Each entry covers one or more calls: `units` is their total
+ * cost, and `atMs` is the time of the last one.
+ */
 export type Usage = readonly (readonly [atMs: number, units: number])[]
 
 export const unitsOf = (usage: Usage): number => usage.reduce((sum, [, units]) => sum + units, 0)
@@ -32,8 +35,8 @@ export const withinWindow = (usage: Usage, { perMs }: Rate, nowMs: number): Usag
   usage.filter(([atMs]) => atMs + perMs > nowMs)
 
 /**
- * Decides whether one call is within the rate limit, and returns the key's new usage. If nothing was taken, that is the
- * same object as the argument `usage`.
+ * Decides whether one call is within the rate limit, and returns the decision with the key's updated usage. If the call
+ * consumes nothing, the same `usage` object is returned.
  */
 export function decide(
   usage: Usage,

@@ -14,7 +14,7 @@ interface Take {
   readonly rate: Rate
   readonly cost: number
   readonly deadlineMs: number
-  /** Whether the units of this call are part of a commit that is in flight. */
+  /** Whether this call's usage is being written by a commit that is in flight. */
   isSent: boolean
   readonly resolve: (allowance: Allowance) => void
   readonly reject: (error: unknown) => void
@@ -82,8 +82,8 @@ export class TakeBatcher {
       try {
         conflicts = (await this.#attempt(key, batch, waiting)) ? 0 : conflicts + 1
       } catch (error) {
-        // Reject only the calls whose units were in the failed commit, or the whole batch if none was sent. The others
-        // are decided in the next round.
+        // If a commit failed, reject only the calls whose usage it was writing, and retry the others in the next
+        // iteration. If the error came before any commit, reject the whole batch.
         const sent = batch.filter(({ isSent }) => isSent)
         for (const take of sent.length > 0 ? sent : batch) take.reject(error)
       }

@@ -18,8 +18,8 @@ export async function getLink(store: KeyValueStore, id: LinkId, options: CallOpt
 }
 
 /**
- * Replaces a link's stored configuration. Returns false if the row has changed since `previous` was read. If the link's
- * generation changes, the stored replication position is deleted.
+ * Replaces a link's stored configuration. Returns false if the row has changed since `previous` was read. A new
+ * `generation` means that one of the clusters was replaced, so the replication position is then deleted.
  */
 export async function putLink(
   store: KeyValueStore,

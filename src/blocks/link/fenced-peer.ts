@@ -5,9 +5,9 @@ import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
 
 /**
- * Wraps the remote cluster of a link so that every read and commit first checks the link's configuration row in that
- * cluster. The row must exist, not be paused, and have the same generation as ours. This prevents writes to a restored
- * backup, or to an unrelated cluster at the same address.
+ * Wraps the remote cluster of a link so that every read and commit also checks the remote side's link configuration.
+ * The remote link must exist, not be paused, and have the same `generation` (pairing id) as the local link. This
+ * prevents writes to a restored backup, or to an unrelated cluster at the same address.
  */
 export function fencedPeer(
   peer: Required<Pick<KeyValueStore, 'getMany' | 'commit'>>,

@@ -7,7 +7,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
 
 interface FollowOptions extends KeyHandlerOptions {
-  /** The prefix of the keys to follow. `handle` receives each key without it. */
+  /** The prefix of the keys to watch. It is stripped from each key before `handle` is called. */
   readonly prefix: Uint8Array
   /** The row that stores the checkpoint, a position in the change feed. */
   readonly positionKey: Uint8Array
@@ -79,7 +79,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
       throw error
     }
   })
-  // Stop the background work explicitly, because the loop also ends without an abort when the store is closed.
+  // Abort the background work here, because closing the store ends the loop above without firing the signal.
   stop.abort()
   await Promise.all([keys.close(), storing])
 }

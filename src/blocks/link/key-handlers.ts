@@ -13,7 +13,10 @@ export interface KeyHandlerOptions {
   readonly signal: AbortSignal
   /** Processes a changed key. It may be called more than once for a change, and concurrently for several keys. */
   readonly handle: (key: Uint8Array) => Promise<unknown>
-  /** Receives the start time and the last error of the oldest pending key, or undefined if no key is pending. */
+  /**
+   * Reports the replication backlog: since when the oldest unhandled key has been waiting, and its last error. Both
+   * arguments are undefined if there is no backlog.
+   */
   readonly onPending?: (sinceMs?: number, problem?: string) => void
 }
 

@@ -2,7 +2,7 @@
 export interface LinkProgress {
   /** The number of keys compared with the other cluster since this process started replicating. */
   readonly copied: number
-  /** The time since which the oldest unreplicated change has been waiting, or undefined if there is none. */
+  /** When the oldest unreplicated change started waiting. Undefined if all changes are replicated. */
   readonly waitingSinceMs: number | undefined
   /** The last error from replicating the oldest unreplicated change. */
   readonly problem: string | undefined

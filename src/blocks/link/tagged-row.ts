@@ -20,8 +20,8 @@ export interface LinkSide {
 /** The conflict-resolution metadata of a key: when its value was written, and in which cluster. */
 export interface Tag {
   /**
-   * The number of writes in this value's history that were made in the preferred cluster, the one that wins conflicts
-   * (default 0). A higher rank wins regardless of timestamps.
+   * The conflict priority of the value (default 0): a higher rank wins regardless of timestamps. Each write in the
+   * link's preferred cluster raises the rank, and a write in the other cluster keeps it.
    */
   readonly rank?: number
   readonly stampMs: number
@@ -72,8 +72,8 @@ export class TaggedRows {
   }
 
   /**
-   * Reads a key, and first tags its value if it has no current tag. `key` excludes the keyspace prefix. `isReported`
-   * means that the key came from the change feed.
+   * Reads a key's value and its tag (conflict-resolution metadata). If the tag is missing or outdated, a new one is
+   * written first. `key` excludes the keyspace prefix. Set `isReported` if the key came from the change feed.
    */
   async read(key: Uint8Array, { isReported = false } = {}): Promise<TaggedRow> {
     for (;;) {
@@ -110,17 +110,17 @@ export class TaggedRows {
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
     const { isPreferred, restoredVersion = 0 } = this.#side
-    // Detect whether this untagged write was restored from a backup. If so, its age is unknown, and it gets the oldest
-    // possible timestamp so that it overwrites nothing newer. A deleted key has no version to check, but if the change
-    // feed reported the deletion, it happened after the restore.
+    // A write that was restored from a backup has an unknown age, so it gets the oldest possible timestamp and cannot
+    // overwrite newer data. A restored value is recognized by its version. A deleted key has no version: its deletion
+    // counts as restored if its tag is from the backup and the change feed did not report the deletion.
     const isRestored = row.value.exists
       ? row.value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    // The rank counts writes in the preferred cluster, and outweighs timestamps in a conflict. After that cluster is
-    // restored, its new writes must outrank those that it made between the backup and the restore. Those ranks are
-    // below `restoredVersion`, so new ranks start there.
+    // Each write in the preferred cluster raises the key's rank, and the higher rank wins a conflict. Restoring that
+    // cluster from a backup rolls its ranks back, while the other cluster still has the higher ones. New writes
+    // therefore continue from `restoredVersion`, which exceeds every rank used before the restore.
     const previousRank = row.tag?.rank ?? 0
     const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {

@@ -9,8 +9,8 @@ interface WaitEdge {
 }
 
 /**
- * Returns whether the lock call `owner` is the call `outer`, or is nested in the function that `outer` runs. If so,
- * `outer` cannot release its lock before `owner` ends.
+ * Returns whether `owner` identifies the same `dure.lock` call as `outer`, or a call nested inside it. An outer call
+ * cannot release its lock until its nested calls have ended.
  */
 export const isWithin = (owner: string, outer: string): boolean =>
   owner === outer || owner.startsWith(`${outer}/`)

@@ -10,21 +10,21 @@ import { singleKeyRange } from './waiter.ts'
 /** The watch on a waiter's row is closed when no wait has used it for this long. */
 const IDLE_MS = 1_000
 /**
- * How long a waiter waits for the releasing holder to hand it the lock directly, before it also starts to watch the
- * waiter ahead of it.
+ * How long a waiter relies on the holder handing over the lock directly. After that, the waiter also watches its
+ * predecessor in the queue.
  */
 const GRANT_OVERDUE_MS = 100
 /**
- * After an expected direct handover of the lock did not happen, waiters stop relying on handovers for this long, and
- * watch the waiter ahead of them at once.
+ * How long to stop relying on direct handovers of the lock after an expected one failed to arrive. During this time, a
+ * waiter watches its predecessor in the queue from the start.
  */
 const DISTRUST_MS = 1_000
-/** How long another waiter that was seen in the lock's queue is assumed to be still waiting there. */
+/** How long the waiter saved by `recordWaiterAhead` is assumed to still be in the lock's queue. */
 const WAITER_AHEAD_MS = 5
 
 /**
- * The watches through which waiters learn that a releasing holder has handed them the lock, by the key of the waiter's
- * row.
+ * The open `GrantWatch` objects, by the row key of their waiter. Each notifies its waiter when the previous holder
+ * hands over the lock.
  */
 export class GrantWatches {
   readonly #context: BlockContext
@@ -95,8 +95,8 @@ export class GrantWatch {
   }
 
   /**
-   * Remembers a waiter that was in the queue when this process handed the lock over. If that waiter is still there when
-   * this process joins the queue again, the queue need not be read.
+   * Remembers a waiter that was still queued when this process released the lock. If this process soon requests the
+   * lock again, it can queue behind that waiter without reading the whole queue.
    */
   recordWaiterAhead(row: Comparison): void {
     this.#waiterAhead = { row, untilMs: this.#context.runtime.clock.monotonicMs() + WAITER_AHEAD_MS }

@@ -54,8 +54,8 @@ function sharingLeases({ start, sleep, eventually }: Processes) {
 }
 
 /**
- * Sets up a lock holder with one waiter per name behind it. The holder is first made to wait for the lock, because only
- * a holder that saw contention hands the lock directly to the next waiter.
+ * Sets up a lock with one holder, and one waiter for each of `names`. The holder is made to wait for the lock first,
+ * because only a holder that saw contention hands the lock directly to the next waiter.
  */
 async function queueUp(processes: Processes, names: readonly string[]) {
   const world = sharingLeases(processes)
@@ -134,7 +134,8 @@ test.for(['before', 'after'] as const)('a waiter that aborts just %s its grant p
     hooks.grant = async (send) => {
       hooks.grant = (next) => next()
       waiters[0]!.controller.abort()
-      // The aborted waiter's row is deleted 1 ms later. In the `before` case, delay the handover until then.
+      // Deleting the aborted waiter's row takes 1 ms. With `when === 'before'`, let that delete finish before the
+      // handover is sent.
       if (when === 'before') await untilWaiters(2)
       return send()
     }

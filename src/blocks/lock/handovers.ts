@@ -15,8 +15,8 @@ import {
 } from './waiter.ts'
 
 /**
- * Maximum number of further waiters listed in a new holder's row, so that it can hand the lock on without reading the
- * queue.
+ * Maximum length of the list of next waiters that a handover stores in the new holder's row. The list lets that holder
+ * hand the lock on without reading the queue.
  */
 const SUCCESSORS_MAX = 16
 const REFUSED_LEASES_MAX = 1_000
@@ -24,7 +24,9 @@ const REFUSED_LEASES_MAX = 1_000
 /** What the holder of a contended lock knows about its queue. */
 export interface KnownQueue {
   readonly name: string
-  /** The first waiters, in order. Some may have left, and others may have joined behind them. */
+  /**
+   * The next waiters in queue order, as last seen. Some may have left since, and others may have joined behind them.
+   */
   readonly successors: readonly Successor[]
 }
 

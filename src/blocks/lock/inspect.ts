@@ -34,7 +34,7 @@ export async function listLocks(
   return summarize(all)
 }
 
-/** A page ends after this many holders and waiters, even inside the queue of one lock. */
+/** Maximum number of rows (holders and waiters) read for one page of locks, even if that cuts off a lock's queue. */
 const PAGE_ROWS_MAX = 5_000
 
 /**

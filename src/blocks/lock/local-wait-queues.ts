@@ -6,9 +6,12 @@ interface LocalQueue {
 
 /** Permission for a lock call to leave this process's in-memory queue and request the lock from the store. */
 export interface Admission {
-  /** Whether the lock was known to be taken: this call waited behind another local call that held it or saw it held. */
+  /** Whether this call waited behind another call of this process that held the lock or found it taken. */
   readonly wasBusy: boolean
-  /** Lets the next waiting call proceed. Pass false for `wasBusy` if this call got no response from the store. */
+  /**
+   * Lets the next waiting call proceed, and tells it whether the lock is known to be taken (`wasBusy`). Pass false if
+   * the store did not respond.
+   */
   leave(wasBusy: boolean): void
 }
 

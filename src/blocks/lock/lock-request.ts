@@ -24,7 +24,7 @@ export interface LockRequest {
   readonly task?: BackgroundTask
 }
 
-/** An acquired lock. Its rows exist, at these versions, for as long as it is held. */
+/** An acquired lock. It is held as long as `rows` are unchanged in the store. */
 export interface Held {
   readonly rows: readonly Comparison[]
   readonly lease: Lease
@@ -50,8 +50,8 @@ export interface WaitState {
    */
   isContended: boolean
   /**
-   * Whether the waiter has already waited for a direct handover of the lock without watching the waiter ahead of it. It
-   * does so at most once.
+   * Whether this waiter has already tried the shortcut of waiting only for a direct handover of the lock, without
+   * watching its predecessor in the queue. The shortcut is tried at most once per wait.
    */
   hasExpectedGrant: boolean
 }

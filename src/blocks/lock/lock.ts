@@ -25,7 +25,10 @@ export interface LockOptions {
   readonly waitMs?: number | undefined
   /** The maximum number of concurrent holders (default 1). All callers of the same lock must pass the same number. */
   readonly permits?: number | undefined
-  /** Aborts the wait. It does not abort the function, whose claim has its own signal. */
+  /**
+   * Aborts the wait for the lock. It does not abort the function that runs under the lock, which receives its own
+   * `lock.signal`.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -50,16 +53,16 @@ const notInLocks = {
  */
 const SKIP_FAST_PATH_MS = 10_000
 /**
- * How long a lock is assumed to be still held after another call of this process saw it held. A call that spent nearly
- * all of `waitMs` in the in-memory queue has no time left to ask the store. Within this window it fails with
- * `not-acquired` instead of reporting a store timeout.
+ * How long a lock is assumed to still be held after another call of this process saw it held. This matters when a call
+ * uses up `waitMs` in the in-memory queue and has no time left to ask the store. If the lock was seen held this
+ * recently, the call fails with `not-acquired` instead of `timeout`.
  */
 const BUSY_EVIDENCE_MS = 1_000
 const CONTENDED_MAX = 1_000
 
 /**
- * The enclosing `dure.lock` call, whose function is running. Nested calls extend its owner id, which lets others detect
- * deadlocks.
+ * The `dure.lock` call inside which the current code runs. A nested call uses this call's `owner` as the prefix of its
+ * own id, which shows deadlock detection which locks the caller already holds.
  */
 interface Outer {
   readonly store: KeyValueStore
@@ -79,8 +82,8 @@ export type LockInterceptor = <Result>(
 const interceptors = new AsyncLocalStorage<LockInterceptor>()
 
 /**
- * Runs `run` so that each `dure.lock` call inside it goes through the interceptor. A saga uses this to release a lock
- * whose function will never return.
+ * Calls `run`, and routes every `dure.lock` call inside it through the interceptor. Sagas use this to release a lock
+ * even if the function that runs under it never returns.
  */
 export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => Result): Result =>
   interceptors.run(interceptor, run)
@@ -269,8 +272,8 @@ export class Locks {
     const held: Held[] = []
     const admissions: Admission[] = []
     try {
-      // Wait first in this process's in-memory queue for each lock. A nested call skips that queue, so that deadlock
-      // detection can see its wait in the store, and so does a call with `waitMs: 0`, which never waits.
+      // First wait in this process's in-memory queue for each lock. Two kinds of call skip it: a call with `waitMs: 0`,
+      // which never waits, and a nested call, which must wait in the store where deadlock detection can see it.
       for (const name of base.isNested || waitMs === 0 ? [] : names) {
         admissions.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
       }
@@ -282,7 +285,7 @@ export class Locks {
         : await (waitMs === 0 ? this.#queues.tryAcquire(names, request) : this.#acquireIfFree(names, request))
       if (immediate !== undefined) return { held: [immediate], admissions }
       if (waitMs === 0) throw notAcquiredError(names, waitMs)
-      // All callers acquire names one by one in sorted order, so they cannot deadlock.
+      // Acquire the locks one at a time, sorted by name. All callers use this order, so they cannot deadlock.
       for (const [index, name] of names.entries()) {
         let wasBlocked = false
         const onBlocked = (): void => void (wasBlocked = isBlocked = true)

@@ -26,9 +26,9 @@ export interface RemoteLock {
 }
 
 /**
- * Locks whose holder is not a Dure process, such as a client of the HTTP API. The holder's row has a TTL instead of a
- * lease, so every process can renew and release it. Each renewal changes the row's version, so the fencing token is in
- * its value.
+ * Manages locks held by remote callers, such as clients of the HTTP API. The holder's row has a TTL instead of a lease,
+ * so any Dure process can renew or release it. The row's version changes with each renewal and cannot serve as the
+ * fencing token, so the token is stored in the row's value.
  */
 export class RemoteHolders {
   readonly #context: BlockContext
@@ -55,8 +55,8 @@ export class RemoteHolders {
   }
 
   /**
-   * Renews a remote holder's lock by restarting the TTL of its row, by default with the previous duration, and returns
-   * that duration. Throws `lease-lost` if the lock is no longer held.
+   * Renews a remote holder's lock for `leaseMs`, which defaults to the previous duration. Returns the duration used.
+   * Throws `lease-lost` if the lock is no longer held.
    */
   async heartbeat(lock: RemoteLock, leaseMs: number | undefined, options: CallOptions): Promise<number> {
     const holder = await this.#change(lock, options, ({ name: _name, key, version: _version, ...record }) => {
@@ -83,8 +83,8 @@ export class RemoteHolders {
   ): Promise<Result> {
     const findAll = () => Promise.all(locks.map((lock) => this.#find(lock, options)))
     const { signal } = new AbortController()
-    // A lock that is no longer held gets a claim whose comparison always fails. `commit` is still called, because its
-    // idempotency key may show that an earlier attempt succeeded while the lock was held.
+    // For a lock that is no longer held, return a claim that makes any new write fail, instead of throwing. `commit`
+    // must still run: it may be an idempotent retry of a write that succeeded while the lock was held.
     const claimFor = ({ name, token }: RemoteLock, holder: Waiter | undefined): Claim => {
       const { key, version } = holder ?? { key: waiterKey('+lock', name, ''), version: token as Version }
       return claimOf(this.#store, [{ key, version }], signal)

@@ -19,9 +19,9 @@ interface Deletion {
 }
 
 /**
- * Returns whether `predecessor`, the entry ahead in the queue, held the lock when this deletion removed it. A deletion
- * older than that entry is ignored. The watch starts before the queue is read, so it can report the deletion of an
- * earlier row that used the same key.
+ * Returns whether this deletion removed `predecessor` (the entry ahead in the queue) while it held the lock. The
+ * version check is needed because row keys are reused: the watch starts before the queue is read, so it can report the
+ * deletion of an older row with the same key.
  */
 export const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
   isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'

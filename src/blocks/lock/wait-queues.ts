@@ -42,17 +42,19 @@ import { WaiterKeys } from './waiter-keys.ts'
 const DEADLOCK_CHECK_MS = 500
 const RETRY_DELAY_MS = 500
 /**
- * The timeout of one store call by a lock waiter. It is short because the first waiter in a queue blocks all others
- * while it awaits a response.
+ * The timeout of each store call made while waiting for a lock. It is short because a stalled call by the first waiter
+ * delays the whole queue.
  */
 export const CALL = { timeoutMs: 1_000 } satisfies CallOptions
 /** The timeout for retrying a release. No caller waits for it, and it should succeed even when the store is slow. */
 const RELEASE_RETRY_CALL = { timeoutMs: 5_000 } satisfies CallOptions
 
 /**
- * Fair (FIFO) wait queues in the store, one for each name. Each waiter is a row attached to the lease of its process. A
- * waiter acquires the lock when it, or the holder that releases the lock, rewrites its row in a commit that compares
- * that row. Therefore a waiter whose lease has expired cannot acquire it, and a later holder has a larger fencing token.
+ * Fair (FIFO) wait queues in the store, one per lock name. Each waiter is a row attached to the lease of its process.
+ *
+ * The lock is acquired by a compare-and-set of the waiter's row, made by the waiter or by the releasing holder. A
+ * waiter whose lease has expired has no row, and so cannot acquire the lock. The row's new version is the fencing
+ * token, so each holder's token is larger than the previous one.
  */
 export class WaitQueues {
   readonly #context: BlockContext
@@ -132,7 +134,7 @@ export class WaitQueues {
       if (signal?.aborted || !isTransient(error)) throw error
       task.failed(error)
       request.onRetry?.(error)
-      // Retry after a fixed delay instead of a growing backoff, because the first waiter in a queue blocks all others.
+      // Use a fixed delay: if the first waiter backed off exponentially, it would delay the whole queue.
       return RETRY_DELAY_MS
     }
     try {
@@ -180,8 +182,8 @@ export class WaitQueues {
 
   async #handOver(holder: Comparison, queue: KnownQueue): Promise<boolean> {
     const remaining = await this.#handovers.handOver(holder, queue, CALL)
-    // Remember the last known waiter, so that this process can rejoin behind it without reading the queue. Skip this if
-    // only one waiter remains, because that one may hold the lock by then.
+    // Remember the last known waiter, so that this process's next request for the lock can queue behind it without
+    // reading the queue. Skip this if it is the only waiter, because it may already hold the lock by then.
     if (remaining !== undefined && remaining.length > 1) {
       const [id, version] = remaining.at(-1)!
       this.#grants.find(holder.key)?.recordWaiterAhead({ key: waiterKey('+lock', queue.name, id), version })
@@ -263,8 +265,8 @@ export class WaitQueues {
     const task = request.task ?? this.#waits
     task.succeeded()
     checkPermits(queue, waiter)
-    // If the queue has any other entry, hand the lock over on release. A waiter further back may rely on that, even if
-    // this one did not have to wait.
+    // Mark the lock as contended if the queue has any other entry, even if this call did not have to wait. The release
+    // then hands the lock directly to the next waiter, which may be relying on that.
     if (queue.length > 1) progress.isContended = true
     const granted = asGrant(waiter, request, lease)
     if (granted !== undefined) return granted
@@ -276,8 +278,8 @@ export class WaitQueues {
     const outer = ahead.find(({ owner, permits }) => isWithin(request.owner, owner) && permits === 1)
     if (outer !== undefined) throw selfDeadlockError(name)
     const watch = waiter.lease === undefined ? undefined : this.#grants.open(key, cursor)
-    // Expect a direct handover only if the entry ahead is still waiting too, because it will then know about this
-    // waiter when it releases the lock. The current holder may have acquired the lock before this waiter joined.
+    // Expect a direct handover only if the predecessor in the queue is itself still waiting. A predecessor that already
+    // holds the lock may have acquired it without contention, and would then release it without a handover.
     const willBeGranted = position > 1 && ahead.at(-1)!.lease !== undefined && !request.isNested
     if (watch?.expectsGrant && willBeGranted && !progress.hasExpectedGrant) {
       const held = await expectGrant(watch, waiter.version, request, progress, lease)
@@ -339,9 +341,8 @@ export class WaitQueues {
   }
 
   /**
-   * Acquires the lock if this waiter is now first, after another waiter or one of several holders has left. An
-   * eventually consistent read is enough: a waiter that is first stays first, and the commit verifies that its row
-   * still exists.
+   * Called after an entry has left the queue. Acquires the lock if this waiter is now at the front. An eventually
+   * consistent read is enough, because a waiter is never overtaken, and the commit verifies that its row still exists.
    */
   async #acquireIfFirst(
     name: string,
@@ -354,8 +355,8 @@ export class WaitQueues {
     const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     request.signal?.throwIfAborted()
     if (position === -1 || position >= request.permits) return undefined
-    // If the lock was already handed to this waiter (its row has `successors`), do not rewrite the row: that write
-    // could commit after the handover has been accepted, and change the row's version.
+    // A row with `successors` means that the lock was already handed to this waiter. Do not rewrite the row: if that
+    // write committed late, it would change the row's version and invalidate the lock while it is in use.
     if (queue[position]!.successors !== undefined) return undefined
     return this.#promote(queue[position]!, request, lease)
   }
@@ -370,8 +371,8 @@ export class WaitQueues {
   }
 
   /**
-   * Throws `deadlock` if two consecutive checks find the same wait-for cycle, which shows that it is real, and this
-   * waiter is the youngest in it.
+   * Throws `deadlock` if this waiter is the newest member of a wait-for cycle. Two consecutive checks must find the
+   * same cycle, to rule out a transient one.
    */
   async #checkDeadlock(waiter: Waiter, progress: WaitState): Promise<void> {
     const cycle = findCycle(await this.#read(namespaceRange(this.#namespace)), waiter)

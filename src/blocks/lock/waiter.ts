@@ -14,7 +14,7 @@ export interface WaiterRecord {
   readonly permits: number
   /** The id of the call. For a lock that is nested in another, it is `outer/inner`. */
   readonly owner: string
-  /** For display: the name of the process, and when it wrote the row, in milliseconds since 1970. */
+  /** `by` names the process, and `since` is when the row was written (Unix ms). Both are for display only. */
   readonly by: string
   readonly since: number
   /**
@@ -24,8 +24,8 @@ export interface WaiterRecord {
   readonly token?: number | undefined
   readonly leaseMs?: number | undefined
   /**
-   * The id of the waiter's lease, which lets the releasing holder hand it the lock directly. Set only if the waiter
-   * accepts that, and kept once it holds the lock. See `Handovers`.
+   * The id of the waiter's lease, which the releasing holder needs in order to hand over the lock directly. Absent if
+   * the waiter does not accept handovers. It stays set after the handover. See `Handovers`.
    */
   readonly lease?: string | undefined
   /**
@@ -38,7 +38,7 @@ export interface WaiterRecord {
 /** What a holder needs to grant the lock to a waiter. `id` is the last part of the waiter's key. */
 export type Successor = readonly [id: string, version: Version, lease: string, owner: string, by: string]
 
-/** An entry in a wait queue: one row, attached to the lease of its process. It remains while the lock is held. */
+/** A waiter or holder in a lock's queue. It is stored as one row, attached to the lease of its process. */
 export interface Waiter extends WaiterRecord {
   readonly name: string
   readonly key: Uint8Array

@@ -32,8 +32,8 @@ const WHERE = 'outbox'
  */
 const RESIGN_AFTER_MS = 10_000
 /**
- * How long this process keeps showing relay failures in `dure.health()` after it resigns as relay leader. This covers
- * the gap until it is re-elected, if it is the only candidate.
+ * How long `dure.health()` keeps showing relay failures after this process resigns as relay leader. If it is the only
+ * candidate, it is soon re-elected, and must not look healthy in between.
  */
 const RESIGNED_MS = 3_000
 /** Maximum retry delay. While one topic keeps failing, the other topics are delayed by up to this long. */
@@ -239,8 +239,8 @@ class Relay {
   }
 
   /**
-   * Stores a refused event as a dead letter, which must happen before the relay's position advances past it. A leader
-   * that repeats the batch writes the same row. Returns false if the leadership was lost.
+   * Dead-letters an event that the external log has refused. Call it before advancing the relay's position past the
+   * event. It is idempotent, so the batch can be repeated. Returns false if the leadership was lost.
    */
   async #deadLetter(topic: string, { event, error }: Refusal): Promise<boolean> {
     const { store, runtime } = this.#context

@@ -39,12 +39,13 @@ export interface ProjectionTarget<Access> {
   /** Removes the versions that are older than the live one. */
   removeOlder(): Promise<void>
   /**
-   * Stores why the projection is stuck, for `dure projection list`. Omitted by targets that this command does not show.
+   * Stores why the projection is stuck, for display by `dure projection list`. A target whose projections that command
+   * does not list omits this method.
    */
   recordStuck?(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void>
   /**
-   * Returns keys that never exist, in the ranges of the store that this target writes to. `checkWriteAccess` uses them
-   * to test permissions at startup.
+   * Returns unused keys within the key ranges that this target writes to. At startup, `checkWriteAccess` tests the
+   * user's permissions by deleting them.
    */
   probeKeys?(version: number): readonly Uint8Array[]
 }

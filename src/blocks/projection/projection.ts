@@ -55,7 +55,10 @@ export class Projection<Data, Row> {
   readonly #options: ProjectionOptions<Data, Row>
   readonly #target: StoreTarget<Row>
   #live: { readonly version: number; readonly untilMs: number } | undefined
-  /** The furthest position that `upTo` has waited for. Later reads through this object include it. */
+  /**
+   * The furthest log position that `upTo` has waited for. Later reads through this object must reflect all events up to
+   * that position.
+   */
   #awaitedPosition: LogPosition = []
 
   constructor(
@@ -110,8 +113,8 @@ export class Projection<Data, Row> {
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
       poll: async (call) => {
-        // Check the live version's progress too: a newer version of the projection may have gone live, and this one
-        // then no longer advances.
+        // Wait for whichever version of the projection is live. If a newer version has gone live, the one that this
+        // process declares no longer advances.
         const live = await liveVersion(store, this.name, call)
         const isCurrent = live !== undefined && live >= this.#options.version
         return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
@@ -137,8 +140,8 @@ export class Projection<Data, Row> {
         const message = `projection ${this.name} is not built yet: call run() in at least one process`
         throw new DureError('unavailable', message, { retryable: true })
       }
-      // Keep reading the previous version, whose rows still exist, until the new live version includes the events that
-      // `upTo` has waited for.
+      // Switch to a new live version only once it has applied the events that `upTo` has waited for, so that reads
+      // never go back in time. Until then, read the previous version, whose rows still exist.
       const cached = this.#live?.version ?? version
       if (version !== cached && !(await this.#hasReached(version, this.#awaitedPosition))) version = cached
       this.#live = { version, untilMs: nowMs + LIVE_CACHE_MS }

@@ -66,8 +66,8 @@ export class Projector<Data, Access> {
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
   /**
-   * Whether this projection version had a checkpoint at the last read. A checkpoint that later disappears means that a
-   * newer version has removed this version.
+   * Whether this projection version had a checkpoint at the last read. If the checkpoint then disappears, a newer
+   * version has gone live and deleted this version's data.
    */
   #hasCheckpoint = false
   /** Consecutive failures without progress. */

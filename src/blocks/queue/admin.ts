@@ -21,7 +21,10 @@ export async function addEach(
   return jobs.map((job) => ({ id: job.id, isDuplicate: duplicates.has(job) }))
 }
 
-/** Like `tx.add`, but returns the id of the job. A debounced job has none, because it may be merged into another. */
+/**
+ * Like `tx.add`, but returns the job's id. Returns undefined for a debounced job, which may be merged into an existing
+ * job.
+ */
 export async function addInTransaction(
   tx: Tx,
   queue: Queue<unknown>,

@@ -11,8 +11,8 @@ import { Snooze } from './job-failures.ts'
 import type { AttemptControl, Job, WorkOptions } from './job-handler.ts'
 
 /**
- * Maximum number of operations for `tx.confirm` of one batch of jobs. They must fit into one commit, together with a
- * few writes of the application.
+ * Maximum number of store operations needed to complete all jobs of a batch. `tx.confirm` must fit them into one
+ * commit, with room left for a few of the application's writes.
  */
 const CONFIRM_OPERATIONS_MAX = limits.commitOperationsMax - 8
 const SIZE_MAX = CONFIRM_OPERATIONS_MAX / 2
@@ -20,7 +20,10 @@ const SIZE_MAX = CONFIRM_OPERATIONS_MAX / 2
 export interface WorkManyOptions<Data = unknown> extends WorkOptions<Data> {
   /** Maximum number of jobs in a batch, from 1 to 60. */
   readonly size: number
-  /** How long the first job of a batch waits for more (default 0: the batch has the jobs that are waiting already). */
+  /**
+   * How long to wait for a batch to fill after its first job arrives. With the default of 0, a batch contains only the
+   * jobs that are already waiting.
+   */
   readonly waitMs?: number | undefined
   /** Maximum number of batches that run at a time (default 1). */
   readonly concurrency?: number
@@ -45,8 +48,8 @@ interface Batch<Data, Result> {
   readonly members: Member<Data, Result>[]
   operations: number
   /**
-   * Whether the batch has stopped waiting for more jobs, and starts as soon as fewer than `concurrency` batches are
-   * running.
+   * Whether the batch has stopped waiting for more jobs. A ready batch starts as soon as fewer than `concurrency`
+   * batches are running.
    */
   isReady: boolean
   timer?: { cancel(): void }
@@ -105,7 +108,7 @@ export class BatchCollector<Data, Result> {
     return outcome.promise
   }
 
-  /** From now on, no batch waits for more jobs. */
+  /** Stops waiting for batches to fill: current and future batches start with the jobs that they have. */
   flush(): void {
     this.#isFlushing = true
     for (const batch of this.#batches) this.#ready(batch)
@@ -179,9 +182,9 @@ export class BatchCollector<Data, Result> {
   }
 
   /**
-   * Returns, for each job of a failed batch, whether the failure is exempt from its retry limit. Cancelling one job can
-   * fail the whole batch, by aborting that job's signal or by making `tx.confirm` fail. In that case the other jobs are
-   * exempt.
+   * Returns, for each job of a failed batch, whether the failure is exempt from that job's retry limit. One cancelled
+   * job can make the whole batch fail, through its abort signal or a failed `tx.confirm`. The other jobs are not at
+   * fault, so they are exempt.
    */
   async #sparedBy(error: unknown, members: readonly Member<Data, Result>[]): Promise<boolean[]> {
     const { store } = this.#context
@@ -189,8 +192,8 @@ export class BatchCollector<Data, Result> {
     const hasCancelled = jobs.some(({ signal }) => hasCode(signal.reason, 'job-cancelled'))
     if (!hasCancelled && !hasCode(error, 'lease-lost')) return []
     const comparisons = comparisonsOf(jobs, store)
-    // An empty commit checks which jobs are still claimed. If that check fails, the handler's error is reported for
-    // every job.
+    // Use a commit without writes to find out which jobs are still claimed. If the store returns an error, the
+    // handler's failure counts against every job.
     const result = await store.commit({ comparisons, operations: [] }).catch(() => undefined)
     if (result === undefined || result.committed) return []
     return comparisons.map(({ version }, at) => result.found[at] === version)

@@ -161,9 +161,9 @@ export async function resolveDeadLetters(
 }
 
 /**
- * Yields the dead-letter rows in pages. Each page is read completely first, so no snapshot stays open while the caller
- * works. The scan only moves forward, and ends at the row that was last when it began. So it ends even while jobs keep
- * failing, and a replayed job that fails again is not visited twice.
+ * Yields the dead-letter rows in pages. Each page is fully read before it is yielded, so no snapshot stays open while
+ * the caller works. The scan moves only forward, and its end key is fixed at the start. It therefore terminates even
+ * while jobs keep failing, and does not revisit a replayed job that fails again.
  */
 async function* pagesOf(
   { store }: BlockContext,

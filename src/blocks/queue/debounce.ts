@@ -73,8 +73,9 @@ function splitLine({ value }: Stored): { readonly line: string; readonly data: U
 }
 
 /**
- * Builds the writes of a debounced `add`. `always` stores the latest data and is always applied. `create` is applied
- * together with the new job, and only if the comparison `unused` shows that no job of this debounce key is waiting.
+ * Builds the writes of a debounced `add`. `always` stores the latest data, and is applied unconditionally. `create`
+ * registers a new job, and must be applied only if the condition `unused` holds: no job with this debounce key is
+ * waiting.
  */
 export function debounceWrites(
   queue: string,
@@ -108,8 +109,8 @@ export async function addDebounced(
   const { key } = job.unused
   for (;;) {
     const { value, version } = await store.get(key, options)
-    // Merge only if the waiting job still exists. A worker of an older Dure version ends a job without deleting the
-    // `next` row that names it, and every later add would then be merged into a job that never runs.
+    // Merge only if the job that the `next` row points to still exists. Workers of older Dure releases leave that row
+    // behind when the job ends, and adds that were merged into such a job would never run.
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
     const operations = merges ? [job.always] : [job.always, ...job.operations]
@@ -121,16 +122,17 @@ export async function addDebounced(
 /** A debounced job as it stands now, with the latest data and due time. */
 export interface DebouncedJob<Job> {
   readonly job: Job
-  /** A comparison that fails once a job of this debounce key starts or ends. */
+  /** A commit condition that fails once any job with this debounce key starts or ends. */
   readonly running: Comparison
   /**
-   * A comparison that fails once a job of this debounce key is created, starts, or is cancelled before it has started.
+   * A commit condition that fails once any job with this debounce key is created, starts, or is cancelled while
+   * waiting.
    */
   readonly next: Comparison
   readonly hasPredecessor: boolean
   /**
-   * A comparison of the `data` row, which holds the data of the latest `add`. Undefined once the job has taken its
-   * final data.
+   * A commit condition that fails once another `add` replaces the data. Undefined if the job has started and its data
+   * is final.
    */
   readonly latest: Comparison | undefined
 }
@@ -169,12 +171,13 @@ export async function readDebounced<Job extends StoredJob>(
 }
 
 /**
- * Starts a claimed debounced job, after which adds with its debounce key create a new job. Returns the job with the
- * latest data. If the job cannot start yet, returns the time to wait until; if the claim was lost, returns undefined.
- * It is safe to retry after any error.
+ * Starts a claimed debounced job. From then on, an `add` with its debounce key creates a new job. Returns the job with
+ * the latest data, the time to wait until if it cannot start yet, or undefined if the claim was lost. It is safe to
+ * retry after any error.
  *
- * The data is read only after deleting the `next` row, which names the waiting job. Reading it first would need a
- * commit conditional on unchanged data, which would never succeed under a steady stream of adds.
+ * It first stops adds from merging into this job (by deleting the `next` row), and only then reads the data. In the
+ * opposite order, the start would have to be retried whenever the data changed, and a steady stream of adds would
+ * starve it.
  */
 export async function startDebounced<Job extends StoredJob>(
   context: BlockContext,

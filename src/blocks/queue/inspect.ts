@@ -40,7 +40,7 @@ export interface CountedQueue extends QueueSummary {
 interface CountOptions extends ReadOptions {
   /** Maximum number of jobs, and of dead letters, counted per queue. */
   readonly limit: number
-  /** Starts with the queue after the one of this name. */
+  /** Counts only the queues whose names sort after this name. */
   readonly after?: string | undefined
   /** Counts only the queue of this name. */
   readonly only?: string | undefined
@@ -51,8 +51,8 @@ interface CountOptions extends ReadOptions {
 const QUEUES: KeyRange = { from: utf8('+queue\0a'), to: utf8('+queue\0{') }
 const LAST_ROW_KIND = 'used'
 /**
- * When counting jobs, the scan reads this many rows of an irrelevant kind, such as results, before it seeks past the
- * rest of them.
+ * After this many rows of a kind that is not counted (such as job results), the scan jumps past the remaining rows of
+ * that kind.
  */
 const SEEK_AFTER_ROWS = 20
 /**

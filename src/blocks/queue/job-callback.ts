@@ -45,8 +45,8 @@ export const callbackRange = (queue: string, prefix: string): KeyRange =>
   prefixRange(rowKey(queue, 'callback', prefix))
 
 /**
- * Reads, in pages, the job outcomes that are stored for a saga. It leaves out jobs that `tx.confirm` has completed
- * while their handlers still run, and then sets `hasPending`.
+ * Reads, in pages, the job outcomes that are stored for a saga. A job has no result yet if `tx.confirm` has completed
+ * it but its handler is still running. Such a job is omitted, and its page has `hasPending` set.
  */
 export async function* readCallbacks(
   store: KeyValueStore,
@@ -94,8 +94,8 @@ async function finalOf(
     outcome = { error: errorText(error) }
   }
   if (outcome.pending === undefined) return { key, callback, outcome }
-  // The result is lost only if the worker's session is gone and the row is still unchanged after that. The order
-  // matters, because a worker stores the result before it closes its session.
+  // A pending result is lost if its worker died before storing it. Check the session first and the row second: a worker
+  // stores the result before closing its session, so the opposite order could report a stored result as lost.
   if ((await isAlive(outcome.pending.session)) || (await store.get(key)).version !== version) return undefined
   return { key, callback, outcome: { lost: RESULT_LOST_WITH_WORKER } }
 }

@@ -28,8 +28,8 @@ interface Completion {
 }
 
 /**
- * Stores the outcomes of jobs in batches. Those of one event-loop tick are sent together, just before the worker's next
- * claim, so that the store makes both durable in one disk write.
+ * Stores the outcomes of jobs in batches. The outcomes of one event-loop tick are sent together, just before the worker
+ * claims more jobs, so that the store can persist the outcomes and the new claims in one disk write.
  */
 export class JobCompleter {
   readonly #context: BlockContext
@@ -82,9 +82,9 @@ export class JobCompleter {
    */
   #nextBatch(written: Set<string>): Completion[] {
     const fitting = this.#pending.slice(0, countThatFits(this.#pending))
-    // End the batch at the first repeated key, because a commit may write each key only once. A job can have two
-    // pending outcomes if it was claimed again, after its claim was lost or after a commit stored its first outcome
-    // without responding.
+    // End the batch at the first repeated key, because a commit may write each key only once. Keys repeat if this
+    // worker claims a job again while its previous outcome is still queued here, which can happen after a lost claim or
+    // a lost commit response.
     const firstRepeat = fitting.findIndex(({ operations }) =>
       operations.some(({ key }) => written.size === written.add(text(key)).size),
     )

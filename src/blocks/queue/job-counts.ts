@@ -4,7 +4,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { kindOf, LABEL_BYTES_MAX, partRange, positionOf, rowKey, withoutLabel } from './job-rows.ts'
 
 export interface JobCounts {
-  /** Jobs that are due and not claimed, including those that wait for the limits of their key. */
+  /** Jobs that are due and not claimed, including those held back by a per-key concurrency or rate limit. */
   readonly waiting: number
   /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
@@ -32,7 +32,10 @@ interface ScanLimits {
  */
 export const rowsFor = (kind: string, jobs: number): number => (kind === 'group' ? 3 * jobs : jobs)
 
-/** Counts the jobs of a queue. With limits, it counts only the first ones, and may miss or repeat a job that changes its state. */
+/**
+ * Counts the jobs of a queue. With `limit` or `bytesMax`, counting stops early and does not use a single snapshot, so a
+ * job that changes state meanwhile may be missed or counted twice.
+ */
 export async function countJobs(
   { store, runtime }: BlockContext,
   queue: string,
@@ -75,8 +78,8 @@ async function tallyUnfinished(
     else if (kind === 'group' || kind === 'job') await tally.add(row)
   }
   if (claims.size === 0) return
-  // Read the holder of each claimed job, because a job whose worker is dead does not count as running. Jobs whose
-  // claims have ended since the snapshot are still counted as running.
+  // Read which worker holds each claimed job, because a dead worker's job does not count as running. A claim that has
+  // disappeared since the first scan can no longer be checked, and counts as running.
   for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
     if (claims.delete(text(row.key))) await tally.add(row)
   tally.counts.running += claims.size
@@ -98,8 +101,8 @@ export class JobTally {
   }
 
   /**
-   * Counts one row, which must be of one of the `COUNTED_KINDS`; only the start of its value, which names a claim's
-   * holder, is needed. Returns whether the row is a job or a dead letter.
+   * Adds one row to the counts, and returns false if it is neither a job nor a dead letter. The row's kind must be in
+   * `COUNTED_KINDS`. Its value may be truncated, because only the leading label that names the claiming worker is read.
    */
   async add(row: StoredRow): Promise<boolean> {
     const { counts } = this

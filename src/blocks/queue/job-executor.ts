@@ -34,8 +34,8 @@ import { needsPreparation, prepareJob, refuseIfExhausted } from './prepare-job.t
 import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
- * The TTL of the progress rows of jobs that run in a batch. The commit of `tx.confirm` has no room to update those
- * rows, so that happens later, when the results are stored. The TTL removes them if the worker dies in between.
+ * The TTL of the progress rows of batched jobs. A batch's `tx.confirm` commit has no room to clean up those rows, so
+ * the worker does it later, when it stores the results. The TTL prevents a leak if the worker dies in between.
  */
 const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
 
@@ -47,7 +47,7 @@ interface Dependencies<Data, Result> {
   readonly breaker: CircuitBreaker
   /** Called when the circuit breaker opens, with the error that opened it, and without an argument when it closes. */
   readonly onBreakerChange: (error?: unknown) => void
-  /** Called with the operations that end the attempt of a job with a key, once they are stored. */
+  /** Called after an attempt of a keyed job has ended, with the committed operations that stored its outcome. */
   readonly onKeyReleased: (operations: readonly Operation[]) => void
 }
 
@@ -161,10 +161,7 @@ export class JobExecutor<Data, Result> {
     if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome)
   }
 
-  /**
-   * Records the attempt in the queue's statistics. One that was snoozed, cancelled or released at shutdown is not
-   * counted as done or failed.
-   */
+  /** Records the attempt in the queue's statistics, unless it was snoozed, cancelled, or interrupted by a shutdown. */
   #count({ claimed, isConfirmed, ended }: Attempt, outcome: Outcome, startedAtMs: number): void {
     const isFailed = 'error' in outcome && !isConfirmed
     if (isFailed && (ended !== undefined || outcome.error instanceof Snooze)) return
@@ -189,8 +186,8 @@ export class JobExecutor<Data, Result> {
       },
       confirmed: () => (attempt.isConfirmed = true),
     })
-    // Give an application's job the signal of this attempt. A saga's claim keeps the signal of the lease instead,
-    // because a saga may keep running after its job handler has returned.
+    // In an application queue (`keepsResults`), `job.signal` is the signal of this attempt. In a saga's internal queue
+    // it stays the lease's signal, because a saga can keep running after its job handler has returned.
     if (keepsResults)
       Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
     const report = (progress: unknown): Promise<void> => {
@@ -259,8 +256,8 @@ export class JobExecutor<Data, Result> {
   }
 
   /**
-   * Stores the outcome of an attempt. Returns false if the handler turns out to have completed the job with
-   * `tx.confirm` without this worker knowing: inside an SQL transaction, or in a commit whose response was lost.
+   * Stores the outcome of an attempt. Returns false if the handler had already completed the job with `tx.confirm`. The
+   * worker learns that only here if the confirmation was part of an SQL transaction, or if its response was lost.
    */
   async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
     const { task, where, onKeyReleased } = this.#dependencies

@@ -16,8 +16,9 @@ import type { FailedAttempt, StoredJob } from './job-rows.ts'
 const FAILURES_MAX = 10
 const FAILURE_CHARACTERS_MAX = 300
 /**
- * Caps the JSON-encoded size of a stored error at this many bytes times its character limit. An error that quotes
- * binary data grows through JSON escapes, and could otherwise overflow a row that also holds large job data.
+ * The byte limit of a JSON-encoded error is its character limit times this factor. A character limit alone is not
+ * enough: JSON escapes inflate an error that quotes binary data, which could overflow a row that also holds large job
+ * data.
  */
 const BYTES_PER_CHARACTER_MAX = 3
 const ERROR_CHARACTERS_MAX = 2_000

@@ -37,9 +37,9 @@ export interface WorkOptions<Data = unknown> {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * While one job after another fails, the circuit breaker assumes an outage: failures use no attempts, and retries are
-   * held back. This option limits how long that protects a job, from its first failure (default one hour). 0 turns the
-   * breaker off, and so does `attempts: 1`.
+   * How long the circuit breaker protects a job, counted from the job's first failure (default one hour). The breaker
+   * opens when several different jobs fail in a row. While it is open, failures do not count toward `attempts`, and
+   * retries are delayed. Setting this to 0, or `attempts` to 1, disables the breaker.
    */
   readonly outageMs?: number
   /** Rate limit in jobs per second, shared by all workers that set it. */
@@ -59,7 +59,10 @@ export interface Task<Data, Result> {
   readonly queue: string
   /** The block that the worker belongs to, in logs and in `dure.health()`. By default it is the queue. */
   readonly block?: Pick<WorkerHealth, 'kind' | 'name'>
-  /** True for an application queue, which stores results and dead letters. A saga stores its own outcome. */
+  /**
+   * Whether results and dead letters are stored. True for an application queue, but not for the internal queue of a
+   * saga, which stores its outcome itself.
+   */
   readonly keepsResults?: boolean
   readonly keepMs?: number | undefined
   readonly perKey?: PerKey | undefined

@@ -13,7 +13,10 @@ export interface Moment {
 
 const latestMoments = new WeakMap<BlockRuntime, Moment>()
 
-/** Returns the current time. Successive results increase, also within one millisecond. `order` is never 0. */
+/**
+ * Returns the current time with a sequence number (`order`, from 1), so that successive results increase even within
+ * one millisecond.
+ */
 export function nextMoment(runtime: BlockRuntime): Moment {
   const nowMs = Math.floor(runtime.clock.wallMs())
   const latest = latestMoments.get(runtime)

@@ -28,8 +28,8 @@ import {
   turnKey,
 } from './keys/group-rows.ts'
 
-// Builders of the operations that move a job from one state's row to another's. None of them needs a read, so they also
-// work in transactions that can only buffer writes.
+// These functions build the store operations that move a job from one state to another. They need no reads, so they
+// also work in transactions that can only buffer writes.
 
 /** Returns the operations that store a job as waiting or delayed. The first one writes the job's row. */
 export function enqueue(queue: string, job: JobContent): Operation[] {
@@ -49,8 +49,8 @@ export function reschedule(queue: string, job: StoredJob, dueAt: number): Operat
 }
 
 /**
- * Returns the operation that stores a job's latest progress, if it has any. That report may not be stored yet, because
- * frequent reports are coalesced.
+ * Returns the operation that stores a job's latest progress report, if any. Progress writes are throttled, so the
+ * latest report may exist only in memory until then.
  */
 export const putProgress = (
   queue: string,
@@ -96,8 +96,8 @@ export function withdraw(runtime: BlockRuntime, queue: string, job: StoredJob): 
   const operations = dequeue(runtime, queue, job)
   if (job.group === undefined || isDue(job, 0)) return operations
   const hash = hashOf(job.group)
-  // Another delayed job of this key may rely on the deleted turn (the row that schedules the key). So also write a
-  // notice, which makes a worker inspect the key and restore the turn if needed.
+  // Also delete the turn: the row that schedules this job key at the job's due time. Another delayed job may share that
+  // row, so write a notice too, which makes a worker recheck the job key and recreate the turn if needed.
   return [...operations, { kind: 'delete', key: turnKey(queue, turnFor(hash, job)) }, putNotice(queue, hash)]
 }
 
@@ -113,8 +113,8 @@ export const possibleKeys = (queue: string, position: Position, hash: string | u
 ]
 
 /**
- * Writes a locator row, which records the queue position of a job whose id does not contain it. The same row marks an
- * idempotency key as used.
+ * Returns the operation that writes a job's locator row, which maps the job's id to its queue position. It is needed
+ * when the position cannot be derived from the id. The same row also marks an idempotency key as used.
  */
 export function putLocator(queue: string, job: JobContent): Operation {
   const locator = { at: encodePosition(job), hash: job.group === undefined ? undefined : hashOf(job.group) }

@@ -39,7 +39,7 @@ interface JobOutcome {
    * failed.
    */
   readonly ended?: 'cancelled' | 'expired'
-  /** The job's own fields that are kept with the outcome. A tuple saves space, because every job stores one. */
+  /** The job metadata that is kept with the outcome. It is a tuple rather than an object to save storage space. */
   readonly job?: readonly [
     addedAt: number,
     endedAt: number,
@@ -123,7 +123,10 @@ export const callbackRows = (
 ): Operation[] =>
   callback === undefined ? [] : [{ kind: 'put', key: rowKey(queue, 'callback', callback), value }]
 
-/** The operations that end a job in any way, and store its outcome. They also start the expiry of its idempotency key. */
+/**
+ * Returns the operations that end a job, successfully or not, and store its outcome. They also start the TTL of the
+ * job's idempotency key.
+ */
 export function completionOperations(
   outcomes: Outcomes,
   job: CompletedJob,
@@ -182,8 +185,8 @@ export async function awaitResult<Result>(
   let outcome: JobOutcome | undefined
   const poll = async (call: ReadOptions): Promise<JobOutcome | undefined> => {
     const before = outcome?.pending
-    // Check the worker's session before reading the outcome. A worker stores the result before it closes its session,
-    // so a result that is still pending after the session is gone is lost.
+    // Check the worker's session first, and read the outcome second. A worker stores the result before closing its
+    // session. So if the session is gone and the result is still pending, the result will never arrive.
     const isGone = before !== undefined && !(await context.store.get(utf8(before.session), call)).exists
     outcome = await readOutcome(context, queue, id, call)
     if (outcome?.pending === undefined) return outcome

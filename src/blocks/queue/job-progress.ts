@@ -55,8 +55,8 @@ export class ProgressWriter {
     const value = encodeProgress(progress)
     if (!this.#ended.signal.aborted) this.latest = value
     const reported = this.#report(value)
-    // Prevent an unhandled rejection, because a handler need not await `report`. It also learns of a lost claim from
-    // its signal, or from its next commit under the claim.
+    // Prevent an unhandled rejection, because a handler need not await `report`. Such a handler still learns of a lost
+    // claim from `job.signal`, or when its next commit under the claim fails.
     reported.catch(() => undefined)
     return reported
   }

@@ -32,12 +32,12 @@ export type RowKind =
 const TIME_DIGITS = 12
 const ORDER_DIGITS = 4
 const POSITION = /\0(\d\d)\0([\da-f]{12})([\da-f]{4})\0([^\0]*)$/
-/** The due time of a saga that waits until a message or an operator wakes it. */
+/** A due time that is never reached. It parks a saga's job until a message or an operator wakes the saga. */
 export const NEVER = 16 ** TIME_DIGITS - 1
 export const PRIORITY_MAX = 9
 /** Maximum size of a job's data. It leaves room for the metadata within the store's limit on the size of a value. */
 export const DATA_BYTES_MAX = 1_000_000
-/** Maximum size of the label that a claim puts before a row's value to name its holder. */
+/** Maximum size of the holder label. Claiming a row prepends this label to its value, to identify the worker. */
 export const LABEL_BYTES_MAX = 96
 /**
  * The bytes that identify a job claimed by a worker of an older Dure version. Such workers do not move the job's row,
@@ -48,7 +48,9 @@ export const CLAIMED_IN_PLACE: Uint8Array = utf8('"by":{')
 /** Identifies a claim. `session` is the key of a row that exists while the claiming process is alive. */
 export interface Holder {
   readonly session: string
-  /** Unique for each commit that claims jobs. */
+  /**
+   * An id that is unique to the commit that made the claim. Despite its name, it changes with each claim of a worker.
+   */
   readonly worker: string
 }
 
@@ -99,8 +101,8 @@ export interface JobMetadata {
   /** The time after which the job must not start its first attempt. */
   readonly expiresAt?: number | undefined
   /**
-   * How long to keep the job's outcome: the `keepMs` of the queue that added it. It is stored for a process that
-   * cancels the job without knowing that option.
+   * How long to keep the job's outcome, copied from the queue's `keepMs` when the job was added. A process that lacks
+   * the queue's options, such as the CLI, needs it to cancel the job.
    */
   readonly keepMs?: number | undefined
   /**
@@ -124,8 +126,8 @@ export interface JobMetadata {
         readonly dueAt?: number
         readonly isStarted?: boolean
         /**
-         * Whether the debounce key's `data` row, which holds the data of the latest add, exists only for this job, and
-         * so is deleted with it.
+         * Whether the debounce key's `data` row (the data of the latest add) must be deleted with this job, because no
+         * other job needs it.
          */
         readonly ownsData?: boolean
       }
@@ -136,7 +138,7 @@ export interface JobMetadata {
   readonly trace?: string | undefined
   /** The job's `key` in the public API. */
   readonly group?: string | undefined
-  /** The concurrency slot of its key that the job occupies, from its first attempt until it ends. */
+  /** The number of the per-key concurrency slot that the job holds, from its first attempt until it ends. */
   readonly slot?: number | undefined
 }
 

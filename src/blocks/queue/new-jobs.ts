@@ -62,8 +62,8 @@ export interface NewJob {
   /** The operations that add the job. The first one writes the job's row. */
   readonly operations: readonly Operation[]
   /**
-   * A comparison that holds if the job is not a duplicate: no other job has the same idempotency key, and none that has
-   * yet to start has the same debounce key.
+   * The commit condition that the job is not a duplicate: its idempotency key is unused, or no waiting job has its
+   * debounce key.
    */
   readonly unused: Comparison | undefined
   /**

@@ -52,8 +52,8 @@ export async function prepareJob(
 export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempts: number): void {
   if (begun <= attempts) return
   const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
-  // If the last worker did not lose its claim, the job can be over the limit only because `attempts` was lowered while
-  // it waited for its retry.
+  // The last attempt failed normally, and a retry was scheduled. So the job is over the limit only because `attempts`
+  // has been lowered since then.
   if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
   throw new Error(
     `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,

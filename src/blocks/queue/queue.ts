@@ -69,8 +69,8 @@ export interface QueueOptions<Data> extends KeyOptions<Data> {
   /** Validates the data of jobs. Any Standard Schema library works, such as Zod or Valibot. */
   readonly schema?: StandardSchema<Data>
   /**
-   * How long the workers of this queue keep the result of a job (default an hour, or a day if the job has an idempotency
-   * key). With 0 they store none, which saves a write per job, and `result` is refused.
+   * How long a job's result is kept (default an hour, or a day if the job has an idempotency key). With 0, results are
+   * not stored, which saves a write per job, and `result()` throws.
    */
   readonly keepMs?: number | undefined
 }
@@ -85,8 +85,8 @@ export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey' 
 const PAUSE_ADVICE = 'to hold back the jobs of one key, call job.snooze() in their handler'
 const addNames = { ...jobNames, ...callNames, tx: true } as const
 /**
- * Up to this many callers of `result` watch their own job. Further callers share one watch on all outcomes of the
- * queue.
+ * Maximum number of concurrent `result` calls that each open a watch on their own job. Further calls share one watch on
+ * all outcomes of the queue.
  */
 const OWN_WATCHES_MAX = 16
 
@@ -450,7 +450,7 @@ export class Queue<Data, Result = void> {
     return { tx, call: { signal, timeoutMs }, rest: jobOptionsOf(options) }
   }
 
-  /** Serializes the data, and determines the job's key and its order, all before the first `await`. */
+  /** Captures the job's data, key and timestamp before the first `await`, so later mutations have no effect. */
   async #capture(data: Data, { key }: Pick<JobOptions, 'key'>): Promise<Captured> {
     const moment = nextMoment(this.#context.runtime)
     return { moment, ...(await withKey(this.#codec.encode(data), () => keyOf(this.#keys, data, key))) }
@@ -481,8 +481,8 @@ function checkHandler(handler: unknown): void {
 }
 
 /**
- * Calls `work` for every item synchronously, and returns the promises. If the iterator throws, its error becomes one
- * more rejected promise, so that the caller still handles those already started.
+ * Calls `work` for every item synchronously, and returns the promises. If the iterator throws, the error is appended as
+ * a rejected promise. Throwing it would leave the earlier promises unhandled.
  */
 function startAll<Item, Value>(
   items: Iterable<Item>,

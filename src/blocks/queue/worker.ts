@@ -52,11 +52,13 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #claimLoop: Promise<void>
   readonly #slots: ConcurrencySlots
   /**
-   * The async context of handlers. It keeps a handler from inheriting the lock or the job of the code that called
-   * `add`.
+   * The async context in which handlers run. Without it, a handler started directly by `add` would inherit the caller's
+   * `AsyncLocalStorage` state, such as its current lock or job.
    */
   readonly #scope = new AsyncResource('dure-worker')
-  /** Resolves when the caller of the latest `add` has resumed, and the handler of its job may start. */
+  /**
+   * Resolves once the code that awaits the latest `add` has continued. The added job's handler starts only after that.
+   */
   #callerResumed: Promise<void> | undefined
   #isProbing = false
 
@@ -98,8 +100,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
       },
     })
     this.#claimLoop = this.#background.loop(this.#closing.signal, () => this.#claim())
-    // Run the stored schedules of an application's queue. The internal queue of a saga, which keeps no results, has
-    // none.
+    // Only application queues (`keepsResults`) have stored schedules to run; the internal queues of sagas do not.
     if (task.keepsResults)
       this.#track(
         runSchedules(context, { queue, parent: this.#background, onTrouble, signal: this.#closing.signal }),
@@ -137,8 +138,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
   async add(job: NewJob, options: CallOptions): Promise<boolean> {
     if (job.stored.group !== undefined) return false
     if (this.#slots.free === 0 && this.#canClaimDirectly) {
-      // No concurrency slot is free, but one may be about to be: the last action of a handler often causes the next
-      // `add`. Wait for the pending microtasks, but not for a handler that is waiting for I/O or a timer.
+      // All concurrency slots are taken, but `add` is often triggered by a handler that is just about to return. So
+      // wait for a slot, but only until the microtask queue is empty, never for I/O or a timer.
       await this.#callerResumed
       let isDrained = false
       void afterMicrotasks(this.#context.runtime).then(() => {
@@ -179,8 +180,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   async #claim(): Promise<void> {
     if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
-    // Wait for the other handlers that end in this tick, so that one claim fills all their concurrency slots and is
-    // sent after their outcomes.
+    // Let the other handlers that finish in this tick free their slots and send their outcomes first. A single claim
+    // can then refill all those slots.
     await afterMicrotasks(this.#context.runtime)
     if (this.isClosed) return
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()

@@ -82,7 +82,10 @@ export function holdHandler<Body>(
 
 const BUGS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'SyntaxError'])
 
-/** In `try`, these errors also decline the hold: a schema rejected the new value, or a resource was not available. */
+/**
+ * The `DureError` codes that count as declining the hold when the `try` handler throws them: a schema rejected the
+ * value, or a resource was not available.
+ */
 const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']
 
 /**

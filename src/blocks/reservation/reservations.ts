@@ -47,8 +47,8 @@ interface Branch {
   readonly url: string
   readonly body?: unknown
   /**
-   * The sequence number of the `try` call, starting at 1. It is needed because the messages may reach the coordinating
-   * saga in another order.
+   * The sequence number of this participant's `try` call, starting at 1. It is sent explicitly because messages can
+   * reach the coordinating saga out of order.
    */
   readonly place?: number
 }
@@ -191,9 +191,9 @@ export class Reservations {
   }
 
   /**
-   * Sends a message to the coordinating saga, deliberately without a timestamp. The saga then receives it unless it has
-   * already stopped waiting, which `#isLate` detects. A timestamped message could be ignored as late without this
-   * process noticing, and its participant's hold would never be cancelled.
+   * Sends a message to the coordinating saga. The send time is omitted on purpose: a saga silently ignores a message
+   * dated after its deadline, and that participant's hold would then never be cancelled. An undated message is missed
+   * only if the saga has already stopped waiting, which `#isLate` detects.
    */
   async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
@@ -211,8 +211,9 @@ export class Reservations {
   }
 
   /**
-   * Waits until all participants have applied the decision (confirm or cancel), and returns it. After `waitMs` it stops
-   * waiting, and returns the decision if the coordinating saga has at least started to send it.
+   * Waits until all participants have applied the decision (confirm or cancel), and returns the decision. If `waitMs`
+   * passes first, it still returns the decision, provided that the coordinating saga has started to notify the
+   * participants.
    */
   async #decisionOf(
     run: SagaRun<'cancel' | 'confirm'>,

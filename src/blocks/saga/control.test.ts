@@ -81,8 +81,8 @@ test.each(['step', 'undo'])(
       const logger = recordingLogger()
       const signals: AbortSignal[] = []
       const attempts = new Set<number>()
-      // This exceeds the number of lost claims that makes a saga stuck, to check that a release at shutdown does not
-      // count as one.
+      // A saga becomes stuck after too many worker crashes. Use more shutdowns than that limit, to check that a
+      // graceful shutdown does not count as a crash.
       const RELEASES = 25
       const handler = ({ signal, attempt }: { signal: AbortSignal; attempt: number }) => {
         attempts.add(attempt)

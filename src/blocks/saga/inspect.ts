@@ -47,8 +47,8 @@ export interface SagaSummary {
   /** How many times the saga has restarted with `steps.continueAsNew`. Absent if it never has. */
   readonly generation?: number
   /**
-   * `waiting`: the saga is suspended, while running or compensating. `undoing` and `undone`: being compensated, and
-   * compensated.
+   * The saga's state. `waiting` means suspended, which can also happen during compensation. `undoing` means that
+   * compensation is in progress, and `undone` that it has finished.
    */
   readonly state: Phase | 'waiting'
   readonly startedAtMs: number
@@ -76,7 +76,7 @@ export interface StepState {
   readonly beganAtMs: number
   readonly endedAtMs?: number
   readonly failures: number
-  /** The failed attempts of the step's compensation, until it succeeds. */
+  /** The number of failed attempts of the step's compensation. Absent once the compensation has succeeded. */
   readonly compensationFailures?: number
   readonly error?: string
   /** The stack and the causes of `error`. */
@@ -367,6 +367,6 @@ function stateOf({ end, undo, untilMs, failures }: StepRecord, isWaiting: boolea
   if (undo === 'done') return 'undone'
   if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
   if (isWaiting) return 'waiting'
-  // The end of a sleep is not always recorded: it is done once its time has passed.
+  // A sleep does not always record its end, so one that is no longer waiting counts as done.
   return untilMs !== undefined && failures === undefined ? 'done' : 'running'
 }

@@ -66,7 +66,8 @@ test('a cached journal does not hide the steps of a worker that crashed', () =>
     const [first, second] = [start(), start()]
     const sagaOf = (dure: Dure, name: string) =>
       dure.saga('order', async (steps, isBlocker: boolean) => {
-        // Occupies the only slot of the first worker while the other saga wakes.
+        // The blocker saga occupies the first worker's only concurrency slot, so the other saga must resume on the
+        // second worker.
         if (isBlocker) return steps.step('block', () => sleep(SLEEP_MS), { timeoutMs: 2 * SLEEP_MS })
         await warmUp(steps)
         await steps.sleep('wait', SLEEP_MS)

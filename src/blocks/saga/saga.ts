@@ -42,8 +42,9 @@ const NO_LIMIT = 10_000
 
 export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
   /**
-   * The version of the saga function (default 1). Running sagas pick up new code of the same version. For an
-   * incompatible rewrite, use a new version, and keep the old function deployed until no saga has its version.
+   * The version of the saga function (default 1). If you change the code but keep the version, running sagas continue
+   * with the new code. For an incompatible change, raise the version, and keep the old function deployed until all
+   * sagas of the old version have ended.
    */
   readonly version?: number
   /**
@@ -236,16 +237,17 @@ export class Saga<Input = unknown, Result = unknown> {
   }
 
   /**
-   * Lists the sagas of all versions, sorted by id, including ended ones that are still kept. A filter reads the state of
-   * every saga until `limit` of them have matched.
+   * Lists the sagas of all versions, sorted by id, including ended ones that are still retained. Filters use no index:
+   * sagas are scanned until `limit` of them match.
    */
   list(options?: ListSagasOptions): AsyncIterable<SagaSummary> {
     return listSagas(this.#context, this.name, options)
   }
 
   /**
-   * Runs the sagas of this version, including those that other processes left, until it is closed. Closing waits for the
-   * steps that are running; after its `timeoutMs` it aborts them, and releases their sagas without using an attempt.
+   * Starts a worker that runs the sagas of this version, including those that other processes left unfinished. The
+   * worker's `close` waits for running steps. After the `timeoutMs` given to `close`, the steps are aborted and their
+   * sagas are released to other workers; this does not count as an attempt.
    *
    * Errors: `forbidden` when the user lacks the role for this saga.
    */
@@ -289,8 +291,8 @@ export class Saga<Input = unknown, Result = unknown> {
       read: (ticket: Uint8Array) => ticket,
       run: (job: Job<unknown>) => runner.run(job),
     }
-    // The job worker is created before the `SagaRunner`, because it validates `concurrency`. It claims no saga before
-    // the runner exists.
+    // Create the `Worker` first, because its constructor validates `concurrency`. It claims jobs asynchronously, so
+    // `runner` is assigned before `task.run` is called.
     const options: WorkOptions = { concurrency, attempts: NO_LIMIT, ...(onTrouble && { onTrouble }) }
     const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
     const runner: SagaRunner = new SagaRunner(this.#context, {

@@ -85,7 +85,7 @@ export async function newSaga(
   return { id, run, input: encoded, unused: { key, version: absent }, operations }
 }
 
-/** Validates an input, and returns the value of its row. */
+/** Validates a saga's input, and encodes it for storage. */
 export async function encodeInput(
   { name, schema }: Pick<SagaType, 'name' | 'schema'>,
   input: unknown,

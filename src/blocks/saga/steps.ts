@@ -32,8 +32,8 @@ export interface StepOptions<Result = unknown> {
   /** Maximum attempts before the step fails (default 5). */
   readonly attempts?: number
   /**
-   * The delay before a retry: milliseconds, or a function of the attempt that has failed. The default is exponential
-   * backoff with jitter, from 1 to 60 seconds, which `undo` always uses.
+   * The delay before a retry: milliseconds, or a function of the failed attempt's number. The default is exponential
+   * backoff with jitter, from 1 to 60 seconds. Retries of `undo` always use the default.
    */
   readonly backoffMs?: BackoffMs | undefined
   /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
@@ -56,13 +56,13 @@ export interface ReceiveOptions<Message> {
   /** Validates and decodes the message. An invalid message is logged and discarded, and the saga keeps waiting. */
   readonly schema?: StandardSchema<Message>
   /**
-   * The deadline, counted from the first call; none by default. A message that is sent later is left for another
-   * `receive`.
+   * How long to wait for the message (no limit by default). Replays do not restart this time. A message sent after the
+   * deadline stays available for a later `receive`.
    */
   readonly waitMs?: number
   /**
-   * The message name that senders use (default: the name of this step). Set it to receive several messages with one
-   * name.
+   * The message name that senders use (default: the name of this step). Step names must be unique, so set this when
+   * several steps receive messages of the same name.
    */
   readonly sentAs?: string
 }
@@ -71,7 +71,7 @@ export interface JobsOptions
   extends Pick<JobOptions, 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'> {
   /** Waits for all jobs even if some fail, and returns their outcomes as `Promise.allSettled` does. */
   readonly allSettled?: boolean
-  /** The compensation. It runs after the jobs that had not ended were cancelled. */
+  /** The step's compensation. Unfinished jobs are cancelled before it runs. */
   readonly undo?: (step: Step) => unknown
 }
 
@@ -106,8 +106,8 @@ export interface Steps {
     options?: StepOptions<Result>,
   ): Promise<Result>
   /**
-   * A durable timer: the saga resumes after this delay, on any worker. While it is suspended it uses only its rows in
-   * the store.
+   * A durable timer: the saga resumes after this delay, on any worker. A suspended saga occupies no worker, only its
+   * rows in the store.
    */
   sleep(name: string, delayMs: number): Promise<void>
   /** Like `sleep`, until a `Date` or a time in milliseconds since 1970. A time in the past continues at once. */
@@ -120,8 +120,9 @@ export interface Steps {
    */
   receive<Message>(name: string, options?: ReceiveOptions<Message>): Promise<Message>
   /**
-   * Runs several branches at once, and returns the one that ended first. The order is that in which messages were sent, deadlines passed and steps
-   * ended, even if no worker was running then. The winner is stored. Losing branches begin no further step, and consume no message.
+   * Runs several branches at once, and returns the one that ended first. The winner is decided by when each event
+   * actually happened (a message was sent, a deadline passed or a step ended), even if no worker was running at that
+   * time. The winner is stored. Losing branches begin no further step, and consume no message.
    *
    * ```ts
    * const { name } = await steps.race('answer', {

@@ -3,7 +3,7 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { collectCurrentTick } from '../scheduling.ts'
 
-/** One caller's share of a batched call to the store. */
+/** A store call that can be batched with the calls of other callers. */
 export interface BatchedCall {
   /** Returns this caller's abort signal and remaining timeout. It may throw if the caller's deadline has passed. */
   readonly call: () => CallOptions
@@ -12,7 +12,10 @@ export interface BatchedCall {
 export interface Footprint {
   /** The number of keys that the call adds to a batch. */
   readonly keyCount: number
-  /** Names of the data that the call touches. Two calls that share a name are never put in the same batch. */
+  /**
+   * Identifiers of the data that the call reads or writes. Calls that share an identifier conflict, and are never put
+   * in the same batch.
+   */
   readonly names: readonly string[]
 }
 
@@ -52,7 +55,7 @@ const TIMEOUT_SPREAD = 0.005
 const SUSPEND_MS = 10_000
 const REFUSALS: readonly ErrorCode[] = ['invalid', 'unsupported', 'forbidden']
 
-/** Combines the calls to the store that start in the same tick into one call. No call waits for a later one. */
+/** Combines the store calls that start in the same tick into one request. It does not wait for calls of later ticks. */
 export class CallBatcher<Call extends BatchedCall, Result> {
   readonly #clock: Clock
   readonly #send: Send<Call, Result>

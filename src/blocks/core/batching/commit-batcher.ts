@@ -12,8 +12,8 @@ import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 /** One caller's part of a group commit: its comparisons and its operations. */
 export interface Change extends BatchedCall {
   /**
-   * Names of the data that this change touches; changes that share a name are never batched together. Two changes must
-   * share a name if one writes what the other compares or writes.
+   * Identifiers of the data that this change touches. Changes that share an identifier are never batched together. If
+   * one change writes a key that another compares or writes, the two must share an identifier.
    */
   readonly names: readonly string[]
   readonly comparisons: readonly Comparison[]
@@ -70,9 +70,9 @@ export class CommitBatcher<Changed extends Change = Change> {
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
       const held = change.comparisons.every(({ version }, i) => version === found[i])
-      // This change's key comparisons held, so the batch probably failed because of another change. Returning undefined
-      // retries it alone, so that a contended change cannot starve it. The retry also shows whether its range
-      // comparisons hold.
+      // This change's version checks passed, so another change probably failed the batch. Return undefined to retry
+      // this change alone, where conflicts of other changes cannot starve it. The retry also evaluates its range
+      // comparisons separately.
       if (held) return undefined
       return { committed: false, found }
     })

@@ -58,7 +58,10 @@ export class ClaimSession {
     return this.#session!
   }
 
-  /** Fences the session: once this resolves, no in-flight write that compares its fencing row can commit. */
+  /**
+   * Rewrites the session's fencing row. Once this resolves, in-flight writes that are conditional on the row's old
+   * version can no longer commit.
+   */
   async fence(session: Session): Promise<void> {
     while (!session.lease.signal.aborted && (await this.#settled()) === session) {
       // Rewrite the fencing row one call at a time. If two rewrites ran concurrently, the older row version might be
@@ -148,8 +151,8 @@ export class ClaimSession {
   }
 
   /**
-   * Logs that the previous session's lease was lost. This is done only when the next session opens, because a lease
-   * also ends when the store is closed, which is not a loss.
+   * Logs that the previous session's lease was lost. It is called when the next session opens, rather than when the
+   * lease ends, so that a normal shutdown is not logged as a loss.
    */
   #logLoss(): void {
     if (this.#current === undefined) return

@@ -29,16 +29,18 @@ export interface Confirmation {
   /** Called when the operations have been committed. */
   readonly confirmed: () => void
   /**
-   * A hook for claims that can end while their rows stay unchanged, so that a commit's version checks would still pass.
-   * It is called just before such a commit, and throws if the claim has ended. It returns a callback to call once the
-   * commit's outcome is known.
+   * Called just before a commit that requires this claim, and throws if the claim has ended. It is needed for claims
+   * that can end without a change to their rows, which the commit's version checks would not detect. Call the returned
+   * function once the commit's outcome is known.
    */
   readonly beforeCommit?: () => () => void
 }
 
 interface ClaimState {
   readonly store: KeyValueStore
-  /** These rows exist at these versions for exactly as long as the claim holds. */
+  /**
+   * The keys and versions of the rows that represent the claim. The claim is held as long as these rows are unchanged.
+   */
   readonly rows: readonly Comparison[]
   readonly confirmation: Confirmation | undefined
 }
@@ -47,7 +49,10 @@ interface ClaimState {
 const stateOf = (claim: unknown): ClaimState | undefined =>
   (claim as { readonly [internal]?: ClaimState } | null | undefined)?.[internal]
 
-/** A claim that creates its signal on demand. A getter on a prototype costs a tenth of one defined on each object. */
+/**
+ * A claim that creates its abort signal on demand. It is a class because a getter on a prototype is ten times cheaper
+ * than a getter defined on each object.
+ */
 class LazyClaim implements Claim {
   readonly token: number
   readonly #signal: () => AbortSignal
@@ -63,8 +68,8 @@ class LazyClaim implements Claim {
 }
 
 /**
- * Creates a claim. `rows` were written when it was acquired, so their highest version is a valid fencing token. If
- * `signal` is a function, it is called when the signal is accessed.
+ * Creates a claim from the rows that were written to acquire it. The highest row version becomes the fencing token.
+ * Pass a function as `signal` to create the signal lazily.
  */
 export function claimOf(
   store: KeyValueStore,
@@ -99,8 +104,9 @@ export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonl
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]
 
 /**
- * Runs `commit`, which is conditional on these claims, after calling their `beforeCommit` hooks. Pass `isFinal: false`
- * if an enclosing transaction can still roll it back. Throws `lease-lost` for a claim that is known to have ended.
+ * Calls the `beforeCommit` hooks of `claims`, and then runs `commit`, a write that requires those claims. Pass
+ * `isFinal: false` if an enclosing transaction can still roll the write back. Throws `lease-lost` if a claim is known
+ * to have ended.
  */
 export async function commitHolding<Result extends Pick<CommitResult, 'committed'>>(
   claims: readonly Claim[],

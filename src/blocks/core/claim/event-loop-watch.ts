@@ -15,7 +15,8 @@ const CHECKS_PER_TIMEOUT = 10
  */
 export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number, signal: AbortSignal): void {
   const { runtime } = context
-  // Only a runtime with a virtual clock has `pollTimer`. Its time stands still while code runs, so no timer is late.
+  // Skip the check under a virtual clock (the only runtime with `pollTimer`). Virtual time does not advance while code
+  // runs, so timers are never late.
   if (runtime.pollTimer !== undefined) return
   const intervalMs = livenessTimeoutMs / CHECKS_PER_TIMEOUT
   let checkedAtMs = runtime.clock.monotonicMs()
@@ -38,7 +39,7 @@ export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number,
   let timer = runtime.timer(intervalMs, tick)
   const stop = (): void => {
     timer.cancel()
-    // After the event loop was blocked for long, the lease may expire before our timer fires, so check once more.
+    // Check one last time: if a blocked event loop made the lease expire, `stop` can run before the overdue timer.
     check()
   }
   if (signal.aborted) stop()

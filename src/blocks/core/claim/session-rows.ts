@@ -3,7 +3,10 @@ import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
-/** Returns the key of a session's fencing row, which every write that acquires a claim for the session compares. */
+/**
+ * Returns the key of a session's fencing row. Every write that acquires a job, lock or leadership for the session is
+ * conditional on this row's version.
+ */
 export const sessionKey = (id: string): Uint8Array => utf8(`+session\0${id}`)
 
 /**

@@ -26,7 +26,7 @@ export interface AwaitOptions {
 const awaitNames: Names<AwaitOptions> = { waitMs: true, signal: true }
 
 /**
- * Maximum time between two reads of the awaited row. Polling backs up the watch, which may end without reporting a
+ * Maximum time between two reads of the awaited row. Polling is a fallback in case the watch ends without reporting a
  * change.
  */
 const POLL_INTERVAL_MS = 60_000
@@ -56,7 +56,8 @@ export const rangeOfRow = (key: Uint8Array): KeyRange => ({
 })
 
 /**
- * Reads a row again after each change until `read` returns a value for it. Transient errors of the store are retried.
+ * Waits until `read` returns a value other than undefined for the row at `key`. The row is read again whenever it
+ * changes. Transient store errors are retried.
  */
 export async function awaitRow<Value>(
   context: BlockContext,

@@ -6,7 +6,7 @@ import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import { type BlockContext, pollTimers } from '../block-context.ts'
 
 export interface Listener extends Disposable {
-  /** Resolves once the watch is certain to report every later change. */
+  /** Resolves to the watch's start cursor. Every change after that point is reported. */
   readonly from: Promise<Cursor>
   /** Resolves when the row has changed, or after `waitMs`. Rejects when the watch fails. */
   waitForChange(waitMs: number, dueInMs: number): Promise<void>
@@ -19,7 +19,10 @@ interface ActiveWatch {
   readonly listeners: Map<string, Set<{ resolve(): void; reject(error: unknown): void }>>
 }
 
-/** One watch of a range for many callers, each of which waits for one row. It runs while a caller listens. */
+/**
+ * Shares one watch of a key range among many callers, each waiting for a change to one row. The watch is open only
+ * while it has listeners.
+ */
 export class SharedWatch {
   readonly #context: BlockContext
   readonly #range: KeyRange

@@ -22,13 +22,13 @@ export async function waitForChange(
     readonly from: Cursor
     readonly waitMs: number
     /**
-     * The timeout that applies instead of `waitMs` while nothing in the range changes. After the first change that
-     * `isRelevant` rejects, the remaining wait is at most `waitMs`.
+     * The timeout to use instead of `waitMs` as long as the range has no changes at all. Once an irrelevant change
+     * arrives (see `isRelevant`), the remaining wait is capped at `waitMs`.
      */
     readonly quietMs?: number
     /**
-     * The delay after which the caller's result could change without any write. Set it if `waitMs` is only a polling
-     * interval, so that a virtual clock can skip the polls until then. See `pollTimers`.
+     * The time until the caller's next time-based event, such as a delayed job becoming due. Set it if `waitMs` is only
+     * a polling interval, so that a simulation can skip the idle polls before that event. See `pollTimers`.
      */
     readonly dueInMs?: number
     readonly signal: AbortSignal

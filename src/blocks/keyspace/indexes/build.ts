@@ -10,7 +10,7 @@ import { type Binary, bytesOf, endOfValue, toBinary, VALUES_FROM } from './index
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
 import { Repair } from './repair.ts'
 
-/** How far a build has come: the last key that it has indexed, and the number of rows up to it. */
+/** The progress of an index build: the last key indexed (`after`), and the number of rows indexed so far. */
 interface Progress {
   readonly after?: Binary
   readonly rows: number
@@ -39,8 +39,8 @@ export async function continueBuild(
     for (let left = await repair.rows(keys, 'build'), attempt = 1; left.length > 0; attempt++) {
       if ((await readCatalog(space, call)).comparison.version !== catalog.comparison.version) return
       await call.backOff(attempt)
-      // Skip the rows with a change mark (a flag that their index entries are out of date), because every read repairs
-      // those first. So a program that keeps changing a row without maintaining the index cannot stall the build.
+      // Do not retry rows that are marked as needing reindexing, because every index read repairs such rows first.
+      // Otherwise a writer that does not maintain the index could stall the build by changing one row repeatedly.
       const marks = await call.get(left.map((one) => layout.mark(one)))
       left = await repair.rows(
         left.filter((_, i) => !marks[i]!.exists),
@@ -106,8 +106,8 @@ export async function dropIndex(space: IndexedKeyspace, name: string, call: Inde
 }
 
 /**
- * Deletes the data of an index that is in the state `dropping`, and returns once it has left that state. If another
- * process has created the index again by then, the new index is kept.
+ * Finishes dropping an index: deletes its entries, and then its definition. Returns as soon as the index is not in the
+ * state `dropping`, so an index that another process has recreated meanwhile is kept.
  */
 export async function finishDrop(space: IndexedKeyspace, name: string, call: IndexCall): Promise<void> {
   const { layout } = space

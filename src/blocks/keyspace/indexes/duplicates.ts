@@ -39,7 +39,8 @@ export class Duplicates {
     const keys = await this.#holders(value)
     if (keys.length < 2) return
     logOf(context).error({ event: 'not-unique', where, index: this.#index.name, keys }, this.#describe(keys))
-    // This key is within the size limit, because it is no longer than the index entry of a row with a one-byte key.
+    // This key needs no size check: `DUPLICATE` adds one byte to the value, and the existing index entries for this
+    // value add a row key of at least one byte.
     const key = this.#entry(DUPLICATE + value)
     const operations = [{ kind: 'put' as const, key, value: new Uint8Array() }]
     await context.store.commit({ operations }, this.#call.options())
@@ -80,8 +81,9 @@ export class Duplicates {
   }
 
   /**
-   * Returns keys of existing rows that have this index value; fewer than two means that it is not a duplicate. It reads
-   * page by page, because any number of entries of deleted rows may come first.
+   * Returns the keys of existing rows that have this index value. A result with fewer than two keys means that the
+   * value is not duplicated. Several pages may be needed, because the index can still hold many entries of deleted
+   * rows.
    */
   async #holders(value: Binary): Promise<string[]> {
     const prefix = this.#entry(value)
@@ -98,8 +100,8 @@ export class Duplicates {
   }
 
   /**
-   * Deletes the records of resolved duplicates. It compares their versions, so that a duplicate that another process
-   * has just recorded again is kept.
+   * Deletes the duplicate records of values that are unique again. The delete is conditional on each record's version,
+   * in case another process has just found a new duplicate of the same value.
    */
   async #forget(resolved: readonly StoredRow[]): Promise<void> {
     if (resolved.length === 0) return

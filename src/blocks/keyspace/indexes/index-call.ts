@@ -9,7 +9,10 @@ import { type BlockContext, backoffTimers, sleep } from '../../core/block-contex
 export const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
-/** The store requests of one call by the application. They share its deadline, its signal and its SQL transaction. */
+/**
+ * Sends the store requests for one API call on an indexed keyspace. All requests share that call's deadline, abort
+ * signal and SQL transaction.
+ */
 export class IndexCall {
   readonly #context: BlockContext
   readonly #where: string
@@ -61,7 +64,7 @@ export class IndexCall {
     }
   }
 
-  /** Reads any number of keys. Up to `limits.commitOperationsMax` of them come from one snapshot. */
+  /** Reads any number of keys, in chunks of `limits.commitOperationsMax`. Each chunk is read from its own snapshot. */
   async get(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
     const found: Stored[] = []
     for (const chunk of chunksOf(keys, limits.commitOperationsMax))

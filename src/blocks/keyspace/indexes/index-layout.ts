@@ -4,21 +4,21 @@ import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import { type Binary, bytesOf, toBinary } from './index-value.ts'
 
 /**
- * A marker that stands in place of the index value in an entry's key. It means that the row is not indexed yet, because
- * its writer does not declare this index.
+ * Replaces the index value in the key of an index entry, to mark a row as not indexed yet. It is used when the process
+ * that wrote the row does not declare this index, and so cannot compute the value.
  */
 export const PENDING = '\x02'
 /** A marker that stands in place of the index value in an entry's key. It means that the row cannot be indexed. */
 export const SKIPPED = '\x03'
 /**
- * A marker for a violated unique index. An entry whose key ends with this marker and an index value, without a row key,
- * records that several rows have that value.
+ * Marks a uniqueness violation. An index entry whose key ends with `DUPLICATE + value` records that several rows have
+ * that value in a unique index.
  */
 export const DUPLICATE = '\x04'
 
 /**
- * Identifies one value in one index: the index name, a zero byte, and the encoded value. An index entry's key is this
- * followed by the key of its row.
+ * Identifies one value in one index, as `<index name>\0<encoded value>`. The key of an index entry ends with the slot
+ * and then the row's key.
  */
 export type Slot = Binary
 

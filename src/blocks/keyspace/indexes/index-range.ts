@@ -43,7 +43,7 @@ export const indexRangeNames: Names<IndexRange> = {
   reverse: true,
 }
 
-/** The positions `from` <= position < `to` of an index. A position is an encoded value followed by the key of its row. */
+/** A half-open range [`from`, `to`) of index positions. A position is an encoded index value followed by a row key. */
 export interface Bounds {
   readonly from: Binary
   readonly to: Binary
@@ -60,7 +60,7 @@ export function boundsOf(index: string, range: IndexRange, after?: string): Boun
     lower.push(start)
     upper.push(toBinary(prefixEnd(bytesOf(start))!))
   }
-  // `equals: undefined` is rejected instead of ignored, because ignoring it would return the rows of every value.
+  // `equals: undefined` throws, because treating it as no filter would silently return every row.
   if ('equals' in range) startWith(encodeIndexValue(range.equals, `the value to find in the index ${index}`))
   if (prefix !== undefined) startWith(encodeIndexPrefix(prefix, subject('prefix')))
   if (from !== undefined) lower.push(encodeIndexValue(from, subject('from')))

@@ -23,18 +23,18 @@ export class IndexSet {
   #catalog: Catalog | undefined
   #firstLoad: Promise<Catalog> | undefined
   /**
-   * Whether the latest write only inserted new rows whose unique values were free. The next write then assumes the
-   * same, and commits without reading first.
+   * Whether the next write should optimistically commit without reading first. True if the previous write only inserted
+   * new rows and met no unique value that was already in use.
    */
   expectsInsert = true
   /**
-   * The version of the index definitions at which a write found the keyspace too large to check uniqueness by scanning
-   * its rows. Later writes skip the size check while that version is current.
+   * Caches the finding that the keyspace is too large for a write to check uniqueness by scanning all rows. It holds
+   * the version of the index definitions at that time, and applies until they change.
    */
   tooLargeToScanAt: Version | undefined
   /**
-   * The indexes for which an empty lookup has already been checked for a shape mismatch (a single value where the index
-   * holds arrays, or the reverse), so that the check is not repeated.
+   * The names of the indexes that `warnOfWrongShape` has already checked. That check runs when a lookup finds nothing,
+   * and detects a scalar lookup in an index of arrays, or the reverse.
    */
   readonly shapeChecked = new Set<string>()
 

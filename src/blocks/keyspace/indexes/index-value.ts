@@ -16,7 +16,7 @@ export const bytesOf = (binary: Binary): Uint8Array => Buffer.from(binary, 'lati
 export const binaryOfText = (text: string): Binary => Buffer.from(text).toString('latin1')
 export const textOfBinary = (binary: Binary): string => Buffer.from(binary, 'latin1').toString()
 
-// The first byte of an encoded value is its tag, which orders the types.
+// Each encoded value starts with a one-byte type tag, so values of different types sort in tag order.
 const ARRAY_END = '\x01'
 const FALSE = '\x10'
 const TRUE = '\x11'
@@ -75,8 +75,8 @@ function encodeScalar(value: unknown, subject: string): Binary {
     return STRING + binaryOfText(value).replaceAll('\0', '\0\xff') + STRING_END
   }
   if (!types.isDate(value)) return refuseArgument(`${subject} is ${described(value)}`, ADVICE)
-  // Encode a date as its ISO string. JSON stores it that way, so it matches the value that a keyspace without a schema
-  // reads back.
+  // Encode a date as its ISO string, as JSON does. A lookup by `Date` then also matches in a keyspace without a schema,
+  // where stored dates are read back as strings.
   const year = value.getUTCFullYear()
   if (year >= 0 && year <= 9999) return STRING + value.toISOString() + STRING_END
   return refuseArgument(`${subject} is the date ${String(value)}`, 'use a valid date in the years 0 to 9999')

@@ -30,7 +30,7 @@ import { checkIndexedCommitSize, type IndexChanges, WritePlanner } from './plan-
 
 const RECEIPT_RETENTION_MS = 24 * 60 * 60_000
 
-/** Accepts every lease during validation, because the store itself checks at commit that a lease is its own. */
+/** A lease check that always passes. The store verifies at commit time that it issued the lease. */
 const anyLease = (): boolean => true
 
 /**
@@ -108,8 +108,8 @@ export class IndexedWrites {
           : planner.afterReading(attempt > 0))
       } catch (error) {
         if (!hasCode(error, 'not-unique')) throw error
-        // Report a failure of the write's own comparisons in preference to `not-unique`, because such a write would not
-        // have stored the duplicate value.
+        // If the caller's own version checks fail too, report that failure instead of `not-unique`: the write would not
+        // have been applied, so it could not have created a duplicate.
         const found = (await call.get(comparisons.map(({ key }) => key))).map(({ version }) => version)
         if (comparisons.every(({ version }, i) => found[i] === version)) throw error
         return (await receipt?.read(call)) ?? { committed: false, found }
@@ -176,8 +176,8 @@ class Receipt {
       fingerprint: number
       existed: boolean[]
     }
-    // A retry of the same write gets the stored result. The result and the rows were written in one commit, so they
-    // have the same version.
+    // This is a retry of the same write, so return the stored result. The receipt was written in the same commit as the
+    // rows, so its version is also the version of the original write.
     if (fingerprint === this.#fingerprint) return { committed: true, version: stored.version, existed }
     return refuseArgument(
       `the idempotency key ${JSON.stringify(this.#name)} was already used for a different write`,

@@ -27,8 +27,8 @@ import { Repair } from './repair.ts'
 
 export interface IndexReadOptions extends CallOptions {
   /**
-   * The `tx` of `dure.transact`. The read then sees the writes of that transaction, which commits only if the result is
-   * still the same.
+   * Reads inside a `dure.transact` transaction. The read sees the transaction's own writes, and the transaction commits
+   * only if the read's result has not changed.
    */
   readonly tx?: { readonly confirm: unknown; readonly publish: unknown } | undefined
 }
@@ -66,15 +66,15 @@ export interface IndexState {
    */
   readonly skipped: readonly string[]
   /**
-   * The violations of a unique index that is ready: one list of row keys per duplicated value. It has at most 100 lists
-   * of 10 keys.
+   * Uniqueness violations: for each duplicated value, the keys of the rows that share it (at most 100 values, with 10
+   * keys each). Reported only once the index is built.
    */
   readonly duplicates: readonly (readonly string[])[]
 }
 
 /**
- * Lets an index read inside an attempt of `dure.transact`, by returning read methods whose results the commit
- * validates. The transaction object exposes this function as its `[internal]` member.
+ * Connects an index to the current attempt of `dure.transact`. Reads made through the returned methods are checked for
+ * conflicts at commit. The transaction object exposes this function as its `[internal]` member.
  */
 export type JoinIndexRead = (set: IndexSet) => { readonly call: IndexCall; readonly reads: TransactionReads }
 

@@ -22,8 +22,8 @@ export async function warnOfWrongShape(
   const id = `${index} ${isArray}`
   if (shapeChecked.has(id)) return
   const at = (position: string): Uint8Array => layout.entry(slotOf(index, position))
-  // Arrays sort after single values, so the last index entry shows whether any value is an array, and the first whether
-  // any is not.
+  // One entry is enough, because arrays sort after scalars. If the index has any array, its last entry is an array; if
+  // it has any scalar, its first entry is a scalar.
   const [entry] = await call.range(
     { from: at(VALUES_FROM), to: at(VALUES_TO) },
     { limit: 1, reverse: isArray },

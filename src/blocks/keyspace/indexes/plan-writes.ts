@@ -45,7 +45,7 @@ interface RowWrite {
   readonly expiry: Expiry
 }
 
-/** A value that a written row will have in a unique index, and that no other row may therefore have. */
+/** A unique-index value that a write wants to give its row. No other row may have this value. */
 interface UniqueClaim {
   readonly index: DeclaredIndex
   readonly slot: Slot
@@ -84,8 +84,8 @@ const UNIQUE_BUILD_WAIT_MS = 1_000
 const UNIQUE_SCAN_ROWS_MAX = 1_000
 
 /**
- * The row limit of the first read of a unique value's index entries. A value rarely has more, and some engines can
- * batch range reads into one request only if their limits are small.
+ * How many index entries to request at first when looking up which rows have a unique value. There are rarely more, and
+ * a small limit lets some engines batch several range reads into one request.
  */
 const USUAL_HOLDERS_MAX = 4
 
@@ -145,9 +145,11 @@ export class WritePlanner {
   }
 
   /**
-   * Reads the index metadata of the written rows, and plans the index changes. Throws `not-unique`. Unless
-   * `repairsFirst` is set, it assumes that all rows are indexed and that no other row has one of the new unique values;
-   * if that is wrong, the commit fails its comparisons.
+   * Reads the index metadata of the written rows, and plans the index changes. Throws `not-unique` for a duplicate
+   * value.
+   *
+   * Without `repairsFirst` the plan is optimistic: it assumes that all rows are indexed and that the new unique values
+   * are free. The plan's commit conditions fail if either assumption is wrong.
    */
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
@@ -204,9 +206,9 @@ export class WritePlanner {
   }
 
   /**
-   * Builds the range comparison that guards a unique value, without reading the value's index entries. It assumes that
-   * at most one of the written rows has the value, and that its entry has the same version as the row's index metadata,
-   * as it usually does.
+   * Builds the commit condition that no other row has a unique value. To save a read, it guesses the value's current
+   * index entries: none, or one if a row being written already has the value. That entry is assumed to have the same
+   * version as the row's index metadata, which is usually true.
    */
   #assumedHolders(slot: Slot, rows: readonly RowState[]): RangeComparison {
     const { layout } = this.#space
@@ -275,8 +277,8 @@ export class WritePlanner {
     const stale: { slot: Slot; key: Binary }[] = []
     for (const [i, claim] of claims.entries()) {
       const holders = ranges[i]!.rows.map(({ key }) => restOf(key, ranges[i]!.from))
-      // A row that already has the value adds no new duplicate. It therefore stays writable even after a program that
-      // does not maintain the index has given another row the same value.
+      // Allow a write that keeps the row's current value, because it creates no new duplicate. The row thus stays
+      // writable even if a writer that bypassed the index gave another row the same value.
       if (
         holders.includes(claim.write.key) &&
         (holders.length === 1 || (await this.#holds(claim.write.key, claim)))
@@ -298,8 +300,8 @@ export class WritePlanner {
 
   /**
    * Checks uniqueness by scanning the rows while a unique index is still being built, and throws `not-unique` for a
-   * duplicate. A row written after the scan is not missed: it gets either an index entry or a not-yet-indexed marker (a
-   * pending entry or a change mark), and the commit's comparisons detect both.
+   * duplicate. A duplicate written after the scan is caught at commit: every write leaves either an index entry or a
+   * needs-reindexing marker, and the commit's conditions check for both.
    */
   async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
     const claims = this.#claimsToScan(catalog, all)

@@ -34,9 +34,7 @@ export interface ReadRequest {
  * unchanged.
  */
 export interface TransactionReads {
-  /**
-   * Reads the first `limit` rows of a range. The commit validates only the part of the range up to the last of them.
-   */
+  /** Reads the first `limit` rows of a range. Changes beyond the last row read do not make the transaction conflict. */
   range(
     range: KeyRange,
     options: { readonly limit: number; readonly reverse: boolean },
@@ -55,8 +53,8 @@ export const sortHits = (hits: Hit[], { reverse }: Bounds): Hit[] =>
   hits.sort((left, right) => (left.position < right.position !== reverse ? -1 : 1))
 
 /**
- * One read of a complete index. Entries may be stale, so they only supply candidate rows; the position of each row is
- * computed from its current value.
+ * One read of a fully built index. Index entries may be stale, so they serve only to find candidate rows. Each row is
+ * then filtered and sorted by its current value.
  */
 export class IndexRead {
   readonly #space: IndexedKeyspace
@@ -109,8 +107,8 @@ export class IndexRead {
       hits = sortHits([...hits, ...found.filter(isWanted)], bounds).slice(0, count)
       if (positions.length < limit) break
       rest = boundsAfter(rest, positions.at(-1)!)
-      // A row is sorted by its current value, which may lie beyond the index entries read so far. Stop only if no
-      // unread entry can come before the last result.
+      // A full page is not always final. A row found through a stale entry is sorted by its current value, so it can
+      // come after entries that are still unread. Stop only if the last result precedes all unread entries.
       if (hits.length === count && !isWithin(rest, hits.at(-1)!.position)) break
     }
     return hits
@@ -182,8 +180,8 @@ export class IndexRead {
           stale.push({ slot: slotOf(this.#index.name, value), key })
       }
     }
-    // Delete stale index entries only outside a transaction. Deleting an entry that the transaction has read would make
-    // it conflict.
+    // Do not clean up stale index entries inside a transaction: the transaction has read them, so deleting them would
+    // make its own commit conflict.
     if (this.#tx === undefined) await this.#repair.staleEntries(stale)
   }
 

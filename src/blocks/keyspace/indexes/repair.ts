@@ -79,8 +79,9 @@ export class Repair {
   }
 
   /**
-   * Removes index entries that disagree with their rows, if this process has write access. Reindexing the rows is not
-   * enough: a row's index metadata expires separately from its entries, and may no longer list a stale one.
+   * Removes stale index entries, if this process has write access. It reindexes their rows, and then deletes leftover
+   * entries directly. Reindexing removes only the entries listed in a row's index metadata, and that metadata can
+   * expire before the entries do.
    */
   async staleEntries(entries: readonly { readonly slot: Slot; readonly key: Binary }[]): Promise<void> {
     const { context, layout } = this.#space
@@ -119,8 +120,8 @@ export class Repair {
   }
 
   /**
-   * Checks and repairs the index entries of every row. This is needed when the keyspace-wide change mark (the one with
-   * an empty key) is set, which means that any row may have been written without updating the indexes.
+   * Checks and repairs the index entries of every row. It runs when the whole keyspace is marked as needing reindexing
+   * (a mark with an empty row key), which means that it is unknown which rows have changed.
    */
   async #verifyAll(left: Set<Binary>): Promise<void> {
     const { context, layout } = this.#space

@@ -21,8 +21,8 @@ export interface RowChange {
   readonly slots: readonly Slot[]
   readonly before: RowRecord
   /**
-   * Whether the row was written since its index metadata (`before`) was stored. If so, all its index entries are
-   * rewritten, because the row's expiry may have changed.
+   * Whether the row was written since its index metadata (`before`) was stored. If so, even unchanged index entries are
+   * rewritten, so that they get the row's current expiry.
    */
   readonly isWritten: boolean
   readonly isMarked: boolean
@@ -46,23 +46,23 @@ export function rowOperations(layout: IndexLayout, catalog: Catalog, change: Row
       operations.push({ kind: 'put', key: layout.entry(slot, key), value: EMPTY, ...expiry })
   }
   if (!isWritten && operations.length === 0) return operations
-  // Writing or deleting the row's index metadata also tells the engine that this commit maintains the indexes, so that
-  // it does not mark the row as unindexed.
+  // The engine marks a written row as unindexed unless the same commit also writes or deletes the row's index metadata,
+  // so always do one or the other.
   if (bytes === undefined || slots.length === 0) operations.push({ kind: 'delete', key: layout.record(key) })
   else {
     const value = encodeRecord({ checksum: checksum(bytes), slots })
     operations.push({ kind: 'put', key: layout.record(key), value, ...expiry })
   }
   if (change.isMarked) operations.push({ kind: 'delete', key: layout.mark(key) })
-  // Drop operations whose key exceeds the size limit, which a long row key alone can cause. The affected row has
-  // already been rejected or reported.
+  // A very long row key can make its index keys exceed the size limit. Drop those operations: such a row has already
+  // been rejected or reported as not indexable.
   return operations.filter((operation) => operation.key.length <= limits.keyBytesMax)
 }
 
 /**
- * Returns the row's entries in the indexes that this process cannot compute. A written row keeps its old entry there,
- * and gets a pending entry, which flags it for reindexing. Removing the old entry would hide the row from a reader that
- * has already read the pending entries.
+ * Returns the entries that a row must have in the indexes that this process does not declare, and so cannot compute. A
+ * write adds a `PENDING` entry, which requests reindexing, and keeps the old entry. Without the old entry, a concurrent
+ * reader that has already scanned the `PENDING` entries would miss the row.
  */
 function unknownSlots({ unknown }: Catalog, { before, isWritten }: RowChange): Iterable<Slot> {
   const kept = before.slots.filter((slot) => unknown.includes(indexOfSlot(slot)))

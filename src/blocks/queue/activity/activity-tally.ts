@@ -7,11 +7,15 @@ export const MINUTE_MS = 60_000
 /** How many minutes of queue statistics are kept, including the current one. */
 export const MINUTES = 60
 /**
- * Maximum number of statistics rows per queue and minute. After a write conflict, a worker picks one of them at random.
+ * The statistics of each queue and minute are spread over up to this many rows, to reduce contention. After a write
+ * conflict, a worker switches to a random one.
  */
 export const SHARDS = 8
 const KEYS_PER_ROW = 20
-/** Maximum number of job keys counted in memory. At this size, a tally forgets the half with the fewest attempts. */
+/**
+ * Maximum number of job keys counted in memory. When it is reached, the half of the keys with the fewest attempts is
+ * dropped.
+ */
 const KEYS_IN_MEMORY_MAX = 1_000
 
 /** An attempt whose handler has returned or failed. */

@@ -73,8 +73,8 @@ export async function readKeyBacklogs(
 }
 
 /**
- * Looks up the job key that has this hash by reading one of its jobs, the only rows that contain the key itself.
- * Returns undefined if it has no jobs left.
+ * Returns the job key that has this hash, or undefined if the key has no jobs left. It reads one of the key's jobs,
+ * because only job rows store the unhashed key.
  */
 async function keyOfHash(
   store: KeyValueStore,

@@ -10,7 +10,7 @@ import {
 } from './activity-tally.ts'
 import { type Histogram, quantileMs } from './histogram.ts'
 
-/** Latency percentiles. Each is within 10% of the true value, and 0 if that is under a millisecond. */
+/** Latency percentiles, accurate to within 10%. Values under a millisecond are reported as 0. */
 export interface Latency {
   readonly medianMs: number
   readonly p95Ms: number

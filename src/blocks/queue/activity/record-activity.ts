@@ -47,7 +47,10 @@ export function recordAttempt(context: BlockContext, queue: string, attempt: End
 export const flushActivity = (context: BlockContext, queue: string): Promise<void> | undefined =>
   recorders.get(monitorOf(context))?.get(queue)?.close()
 
-/** Sums the attempts of one client on one queue, and adds the sums to the rows that all clients share. */
+/**
+ * Collects one client's job statistics for one queue in memory, and periodically adds them to stored rows that all
+ * clients share.
+ */
 class ActivityRecorder {
   readonly #context: BlockContext
   readonly #queue: string
@@ -109,8 +112,8 @@ class ActivityRecorder {
   }
 
   /**
-   * Adds one minute's statistics to a stored row. After a failure they return to `#pending` only if they were certainly
-   * not stored. Otherwise they are dropped, so that nothing counts twice.
+   * Adds one minute's statistics to a stored row. If the write definitely failed, the statistics go back into
+   * `#pending` for a retry. If its outcome is unknown, they are dropped, so that nothing is counted twice.
    */
   async #store(minute: number, sums: Uint8Array, timeoutMs: number): Promise<void> {
     const { store, runtime } = this.#context

@@ -16,7 +16,10 @@ import {
   withoutLabel,
 } from '../job-rows.ts'
 
-/** A job that this process has claimed. Its `run` row keeps this version for as long as the claim holds. */
+/**
+ * A job that this process has claimed. The claim is valid as long as the job's `run` row still has this object's
+ * `version`.
+ */
 export interface ClaimedJob extends StoredJob {
   readonly lease: Lease
   /** The key of this process's session row, which exists for as long as the process is alive. */
@@ -28,7 +31,8 @@ export interface ClaimAttempt {
   readonly session: Session
   readonly holder: Holder
   /**
-   * The comparisons of the claim's commit: this process's session has not been fenced off, and the queue is not paused.
+   * The conditions for the commit to succeed: this process's session has not been fenced off, and the queue is not
+   * paused.
    */
   readonly preconditions: readonly [fencingRow: Comparison, notPaused: Comparison]
 }
@@ -86,9 +90,9 @@ export class ClaimWriter {
   }
 
   /**
-   * Returns the rows that were claimed by a commit whose response was lost, without their holder labels. It first
-   * fences the session, so that the commit cannot be applied later. If the session ends before that, it returns no
-   * rows, and other workers recover them.
+   * Finds out which rows a claim commit took when its response was lost, and returns them without the label that names
+   * their holder. The session is fenced first, so that the commit cannot be applied after this check. If the session
+   * ends meanwhile, the result is empty, and other workers recover any claimed rows.
    */
   async findWritten({ session, holder }: ClaimAttempt): Promise<StoredRow[]> {
     const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }

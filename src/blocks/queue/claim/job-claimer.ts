@@ -31,8 +31,8 @@ import { WorkFinder } from './work-finder.ts'
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
 /**
- * The row limit when a claim asks for more rows than the worker has free concurrency slots. It does so after claims
- * that started no job, to get past job keys that are next in the round-robin order but cannot start a job yet.
+ * Job keys at the front of the round-robin order may be unable to start a job. To get past them, the row limit doubles
+ * after each claim that starts no job, even beyond the number of free concurrency slots. This caps that growth.
  */
 const SURPLUS_TURNS_MAX = 64
 
@@ -49,8 +49,8 @@ interface ClaimerOptions {
   /** Receives the rows that cannot be decoded as jobs. The claimer skips them. */
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /**
-   * Called before each scan for jobs. If it returns a function, the whole queue is scanned, and the function is called
-   * if there is nothing to claim.
+   * Lets the caller ask for confirmation that the queue has no claimable job. It is called before each scan. Returning
+   * a callback forces a full scan, and the callback runs if that scan finds nothing.
    */
   readonly beginCheck?: () => (() => void) | undefined
   /** Runs a claimed job in a concurrency slot that was acquired for it. */
@@ -87,9 +87,7 @@ export class JobClaimer {
   #turnsFirst = false
   /** Whether the last claim left notices unclaimed. A notice is a row that says that a job key has a new job. */
   #hasNotices = false
-  /**
-   * The number of consecutive claims that took turns (job keys' positions in the round-robin order) but started no job.
-   */
+  /** The number of consecutive claims that took job keys from the round-robin order but could start no job. */
   #wastedClaims = 0
 
   constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
@@ -120,7 +118,10 @@ export class JobClaimer {
     return this.#keys.hasTurns || (this.#hasNotices && !this.#writer.isPaused)
   }
 
-  /** Call this for each row that this worker writes, so that the worker need not wait for its watch to report it. */
+  /**
+   * Reports a row that this worker has just written, so that the next claim sees it without waiting for the queue's
+   * watch.
+   */
   noticeWritten(key: Uint8Array): void {
     this.#finder.noticeWritten(key)
     if (kindOf(key) === 'next') this.#finder.expectWork()
@@ -193,8 +194,8 @@ export class JobClaimer {
   }
 
   /**
-   * Gives up this worker's claims on job keys that it has not served yet, so that other workers serve them. If the
-   * store cannot be reached, that is retried for as long as the session lasts.
+   * Releases the job keys that this worker has claimed for scheduling but not processed, so that other workers can
+   * start their jobs. If the store is unreachable, the release is retried until the session ends.
    */
   async close(): Promise<void> {
     if (this.#keys.hasTurns) await this.#session.removeLeasedRows(() => this.#keys.release())
@@ -233,8 +234,9 @@ export class JobClaimer {
   }
 
   /**
-   * Builds the store request that claims rows: first the notices (rows saying that a job key has a new job), then, in
-   * queue order, the jobs without a key and the round-robin turns of job keys.
+   * Builds the store's claim request, which has two parts. The first takes notices: rows that announce a new job for a
+   * job key. The second takes, in queue order, jobs without a key and turns: rows that hold a job key's place in the
+   * round-robin order.
    */
   #request(attempt: ClaimAttempt, free: number): ClaimRequest {
     const { queue } = this.#options

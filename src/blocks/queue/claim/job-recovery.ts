@@ -84,8 +84,8 @@ export class JobRecovery {
   }
 
   /**
-   * Requeues the jobs of dead workers that ran an older Dure version, which claims a job by marking its row instead of
-   * moving it. Those rows already count the lost attempt.
+   * Requeues jobs claimed by dead workers of an older Dure release, which marked a job's row in place instead of moving
+   * it. The attempt count is not raised, because that release already raised it when claiming.
    */
   releaseInPlace(jobs: readonly StoredJob[]): Promise<void> {
     const requeues = jobs.map((job) => ({

@@ -63,10 +63,12 @@ interface Scan {
 }
 
 /**
- * Reads the first waiting jobs of a queue, or the first round-robin turns of its job keys, without claiming anything. A
- * read from the very start must skip the tombstones of deleted rows, so the scanner remembers where the live rows of
- * each priority start. Most scans and all claims begin there; a periodic full scan finds rows that were inserted before
- * that point.
+ * Reads the front of a queue without claiming anything: either its waiting jobs, or the round-robin order of its job
+ * keys.
+ *
+ * Reading from the very start is slow, because the store must skip the tombstones of finished jobs. So the scanner
+ * remembers the first live row of each priority, and most scans and all claims start there. A periodic full scan finds
+ * rows that were inserted before that row.
  */
 export class JobScanner {
   readonly #context: BlockContext

@@ -31,8 +31,8 @@ const EMPTY_QUEUE_POLL_INTERVAL_MS = 300_000
 const EMPTY_SCANS_MAX = 3
 const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
 /**
- * Maximum number of rows that a scan for due jobs reads. It is small because the scan only has to tell a few jobs from
- * a backlog.
+ * Maximum number of rows that a scan for due jobs reads. A few are enough, because the scan only has to detect whether
+ * there is a backlog.
  */
 const SCAN_ROWS_MAX = 16
 /**
@@ -49,8 +49,9 @@ interface Dependencies {
   readonly mayProbe: () => boolean
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /**
-   * Called before each scan. If it returns a function, the scan covers the whole queue and the claims of dead workers, and
-   * the function is called if there is nothing to claim.
+   * Lets the caller ask for confirmation that the queue has no claimable job. It is called before each scan. Returning
+   * a callback forces a full scan, including the jobs of dead workers, and the callback runs if that scan finds
+   * nothing.
    */
   readonly beginCheck?: () => (() => void) | undefined
 }
@@ -72,8 +73,8 @@ interface Found {
  */
 export class WorkFinder {
   /**
-   * Whether the queue has had a job with a key. Until then, claims skip the rows that schedule job keys (turns and
-   * notices).
+   * Whether this worker has seen that the queue uses job keys. While it is false, claims skip the rows used for per-key
+   * scheduling.
    */
   hasKeys = false
   readonly #context: BlockContext
@@ -92,9 +93,12 @@ export class WorkFinder {
    */
   #emptyScans = 1
   #isWoken = false
-  /** The number of wake-ups, since this worker last got work, after which other workers claimed the jobs first. */
+  /**
+   * How many times this worker has woken up and found no job, since it last got work. This happens when other workers
+   * claim the job first.
+   */
   #emptyWakeUps = 0
-  /** The time of the latest claim, wake-up or check of the whole queue. */
+  /** When this worker last claimed jobs, was woken by a change, or checked the whole queue. */
   #quietSinceMs = 0
 
   constructor(context: BlockContext, dependencies: Dependencies) {
@@ -113,9 +117,11 @@ export class WorkFinder {
   }
 
   /**
-   * Returns whether there are jobs to claim. If not, it may first wait for the queue to change; the caller then calls
-   * again. `isRetry` (the previous call failed) keeps that wait short, because the worker is reported as recovered only
-   * when this call has returned.
+   * Returns true if there are jobs to claim. Otherwise it returns false, usually after waiting for the queue to change,
+   * and the caller calls it again.
+   *
+   * Set `isRetry` if the previous call failed. It keeps the wait short, because health reports show the worker as
+   * failing until a call has returned.
    */
   async find(session: Session, free: number, signal: AbortSignal, isRetry: boolean): Promise<boolean> {
     const { store } = this.#context
@@ -124,9 +130,9 @@ export class WorkFinder {
     if (this.#hasBacklog && !writer.isPaused && !breaker.isOpen && !this.#jobs.isFullScanDue) return true
     const onEmpty = this.#dependencies.beginCheck?.()
     if (onEmpty !== undefined) this.#requestFullCheck()
-    // If the scan finds no job, the worker watches the queue from a cursor, which must be read before the scan or a
-    // change in between would be missed. So the cursor is read first if the scan is likely to be empty. After a wake-up
-    // the scan usually finds a job, and that read is skipped.
+    // After an empty scan, the worker watches the queue for changes. The watch's start cursor must be read before the
+    // scan, or a change between the two would be missed. When the scan is expected to find a job, as after a wake-up,
+    // that read is skipped to save a request.
     const wasWoken = this.#isWoken
     this.#isWoken = false
     const expectsWork = wasWoken ? this.#emptyScans <= EMPTY_SCANS_MAX : this.#emptyScans === 0
@@ -294,8 +300,8 @@ export class WorkFinder {
     const { queue, writer } = this.#dependencies
     const { signal, isRetry, mayHaveHolders, rescanInMs } = options
     const pollMs = writer.isPaused ? POLL_INTERVAL_MS : Math.min(rescanInMs, POLL_INTERVAL_MS)
-    // If another worker may hold a job, wait no longer than until the next check for dead workers, because its death
-    // changes no row of the queue.
+    // A worker's death changes no row of the queue, so the watch cannot report it. If other workers may hold jobs, wake
+    // up in time for the next check for dead workers.
     const waitMs = writer.isPaused ? pollMs : Math.min(pollMs, this.#recovery.sweepInMs || HOLDER_POLL_MS)
     const isEmpty = !writer.isPaused && rescanInMs === Number.POSITIVE_INFINITY
     const quietMs = mayHaveHolders ? waitMs : isEmpty && !isRetry ? EMPTY_QUEUE_POLL_INTERVAL_MS : pollMs
@@ -316,8 +322,9 @@ export class WorkFinder {
   }
 
   /**
-   * Once the queue has been quiet for a while, makes the next pass both check for dead workers and scan the whole
-   * queue. Those normally run on separate schedules, but a worker may stop polling only after one pass has done both.
+   * Once the queue has been quiet for `POLL_INTERVAL_MS`, requests a full scan and a check for dead workers together.
+   * The two normally run on separate schedules, but the worker can switch to the long idle wait only after both have
+   * found nothing in the same pass.
    */
   #checkAllIfQuiet(wasWoken: boolean): void {
     const nowMs = this.#context.runtime.clock.monotonicMs()

@@ -39,7 +39,10 @@ export async function clearQueue(target: Target, options?: CallOptions): Promise
   return count
 }
 
-/** Cancels the job that the `next` row of a debounce key names, unless it starts first. */
+/**
+ * Cancels the waiting job of a debounce key, unless that job starts first. `key` is the row that holds the job's id.
+ * Returns the number of jobs cancelled: 0 or 1.
+ */
 async function cancelDebounced(target: Target, key: Uint8Array, options?: CallOptions): Promise<number> {
   const { context, queue } = target
   const { value, version } = await context.store.get(key, options)
@@ -112,9 +115,9 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
       'stop its producers, call clear(), and wait for the running jobs',
     )
   }
-  // The `group` range holds the jobs that have a key, and each key's scheduling state. Delete leftover state rows
-  // first, because the later commits require this range to be empty. Any other row in it, including a concurrency slot,
-  // means that a job exists.
+  // The `group` range holds keyed jobs, their concurrency slots, and one state row per job key. Anything but a state
+  // row means that the queue still has a job. State rows are deleted first, because the later commits require this
+  // range to be empty.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
     if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))

@@ -9,8 +9,8 @@ import type { JobRows } from './find-job.ts'
 import { decodeLive, type QueueReader } from './job-state.ts'
 
 /**
- * How long the row that tells a worker of a cancellation is kept. It is long enough for a disconnected worker to
- * reconnect before its lease ends.
+ * The TTL of the row that notifies a worker that its job was cancelled. It is long enough for a worker that reconnects
+ * before its lease ends to still find the row.
  */
 const CANCEL_NOTICE_TTL_MS = 5 * 60_000
 
@@ -46,7 +46,7 @@ export async function cancellationOf(
   // read did not find it.
   const hasProgress = job.hasProgress || job.isLost || session !== undefined
   const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
-  // `slot` is cleared in this call, because the concurrency slot of the job's key is freed separately below.
+  // Pass `slot: undefined`, because `withdraw` below frees the job's per-key concurrency slot.
   const operations = completionOperations(
     { runtime, queue, keepMs: keepMs || (job.keepMs ?? keepMs) },
     { ...job, hasProgress, slot: undefined },

@@ -90,8 +90,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
     const task = new BackgroundTask(context, { where: `queue ${queue}`, action: `watch job ${this.id}` })
     let previous: JobState<Data, Result> | undefined
     /**
-     * The job's state as last seen between `tx.confirm` and the handler's return. It is the fallback if the job's rows
-     * are gone at the next read.
+     * The last state seen while the job was completed by `tx.confirm` but its handler was still running. It is reported
+     * if the next read finds the job's rows already deleted.
      */
     let confirmed: typeof previous
     for (;;) {
@@ -190,8 +190,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
 }
 
 /**
- * Waits for the result of a job, and checks the job's state at its expiry time. That check is needed because a job that
- * expires before any worker claims it changes no row.
+ * Waits for a job's result, and also wakes at `expiresAt` to check whether the job has expired. Watching the store is
+ * not enough, because nothing is written when an unclaimed job expires.
  */
 export async function awaitUnlessExpired<Data, Result>(
   queue: QueueAccess<Data, Result>,

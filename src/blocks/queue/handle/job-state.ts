@@ -80,8 +80,8 @@ export interface QueueReader<Data> {
 }
 
 /**
- * Decodes the row of a waiting, delayed or running job. In the result, `session` is that of the worker that has claimed
- * it, if any.
+ * Decodes the row of a waiting, delayed or running job. If the job is claimed, `session` identifies its worker's
+ * session.
  */
 export function decodeLive(row: StoredRow): {
   readonly job: StoredJob
@@ -127,8 +127,8 @@ export async function isResultPending(
     live === undefined && end !== undefined ? decodeOutcome(queue, id, end.value).pending : undefined
   if (pending === undefined) return false
   if ((await context.store.get(utf8(pending.session), options)).exists) return true
-  // The worker's session is gone, but it may have stored the result just before that. Check whether the outcome row has
-  // changed.
+  // The worker's session has ended, but the worker may have stored the result after our read. If the outcome row has
+  // changed, return true so that the caller reads it again.
   return (await context.store.get(end!.key, options)).version !== end!.version
 }
 

@@ -131,8 +131,8 @@ async function* scanJobs<Data, Result>(
   const group = keyOf({}, undefined, key)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
-  // Do not prefilter delayed jobs by the due time in their row key if the queue has debounced jobs: later adds postpone
-  // such a job without moving its row.
+  // Rows are normally prefiltered by the due time in their key. That would miss delayed debounced jobs, whose key keeps
+  // the old due time when a later add postpones them, so skip the prefilter if the queue has any.
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
   const matches = (job: JobState): boolean =>
     (state === undefined || job.state === state) && (group === undefined || job.key === group)
@@ -177,8 +177,9 @@ export async function* pagesOfKeys(
 }
 
 /**
- * Returns a row key to skip ahead to, past jobs that cannot be in the wanted state, or undefined. The jobs of one
- * priority are sorted by due time, so a scan can skip all that are due, or all that are not.
+ * Returns the row key at which a scan should continue in order to skip jobs that cannot be in `state`, or undefined if
+ * nothing can be skipped. Jobs of one priority are sorted by due time, so the due jobs and the delayed jobs each form
+ * one contiguous block.
  */
 function nextCandidate(
   last: Uint8Array,

@@ -6,8 +6,9 @@ const NO_BYTES = new Uint8Array()
 const HASH_HALF = 36 ** 6
 
 /**
- * The sections into which the rows of one job key are sorted, so that one short scan reads all that is needed to start
- * its next job. Retries that occupy a concurrency slot precede the other jobs, which may all be waiting for that slot.
+ * Prefixes that order the rows of one job key, so that one short scan reads everything needed to start its next job.
+ * Retries that still hold a per-key concurrency slot sort before the other jobs, because those may all be blocked on
+ * that slot.
  */
 export const Section = { state: 'a', slots: 'b', retriesWithSlot: 'c', retries: 'd', waiting: 'e' } as const
 

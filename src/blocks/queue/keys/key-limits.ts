@@ -85,9 +85,9 @@ export function keyOf<Data>(
 }
 
 /**
- * Computes a job's key alongside the encoding of its data. `keyOfData` is called at once, before the caller can mutate
- * the data. If both fail, the encoding error is thrown, because a schema explains bad data better than an error inside
- * the key function.
+ * Computes a job's key, and awaits its encoded data. `keyOfData` runs synchronously, before the caller can mutate the
+ * data. If both the key function and the encoding fail, the encoding error is thrown, because a schema error describes
+ * bad data better.
  */
 export async function withKey<Encoded>(
   encoding: Encoded | Promise<Encoded>,

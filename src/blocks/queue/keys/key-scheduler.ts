@@ -41,7 +41,7 @@ interface Dependencies {
   readonly onWritten: (key: Uint8Array) => void
 }
 
-/** The changes for one claimed row of a job key. They must all go into the same commit. */
+/** The changes that result from one claimed scheduling row of a job key. They must be committed atomically. */
 interface Unit {
   readonly hash: string
   /** The key of the claimed row (of kind `taken`) that these changes delete. */
@@ -73,8 +73,8 @@ export class KeyScheduler {
   }
 
   /**
-   * Whether this worker has claimed job keys that `serve` has yet to process. If its session has ended, they are left
-   * to `JobRecovery`.
+   * Whether this worker has claimed job keys that `serve` has yet to process. Once the worker's session has ended, this
+   * is false, and `JobRecovery` requeues those keys.
    */
   get hasTurns(): boolean {
     if (this.#lease?.signal.aborted) this.#taken.clear()
@@ -119,9 +119,9 @@ export class KeyScheduler {
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })
-    // This worker may have claimed several scheduling rows for one job key. The first row is deleted in the same commit
-    // that applies the key's plan, so the key cannot be lost in a crash. The other rows are redundant, and can be
-    // deleted in any commit.
+    // This worker may have claimed several scheduling rows for one job key. Delete the first one in the commit that
+    // starts the key's jobs and reschedules the key, so that a crash cannot leave the key unscheduled. The other rows
+    // are redundant, and can be deleted in any commit.
     const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
       [...this.#taken.get(hash)!].map((key, at) => {
         const { started, comparisons, operations } =
@@ -201,8 +201,8 @@ export class KeyScheduler {
     } catch (error) {
       if (hasFailed(error)) throw error
       const [written] = await writer.findWritten(attempt)
-      // No claimed job was found. Either the commit failed, or it started no job and so left no row that shows its
-      // outcome. Rethrow: planning the same job keys again is harmless.
+      // The commit left no running job: either it failed, or it succeeded without starting one. Treat both cases as a
+      // failure, because scheduling the same job keys again is harmless.
       if (written === undefined) throw error
       for (const job of jobs) start(writer.claimed(attempt, job, written.version))
     }
@@ -237,9 +237,9 @@ export class KeyScheduler {
 }
 
 /**
- * Returns the operation that puts back a delayed job's turn (the row that schedules its job key), if the turn was
- * claimed before it was due. Only these turns have `order` 0. Planning cannot recreate them, because it reads only the
- * first jobs of each key.
+ * Returns the operation that restores a turn (a row that schedules a job key) if it belongs to a delayed job and was
+ * claimed before its due time. Turns of delayed jobs are recognized by `order === 0`. `planTurns` cannot be relied on
+ * to recreate them, because it sees only the first jobs of each key.
  */
 function restoreIfEarly(queue: string, taken: Uint8Array, nowMs: number): Operation[] {
   const turn = positionOf(taken)

@@ -9,21 +9,22 @@ import type { PerKey } from './key-limits.ts'
 import type { Group, GroupState } from './read-group.ts'
 
 /**
- * How far a job key that was idle is moved ahead in the round-robin order: it goes before the keys served within this
- * time, as a new flow does in fair queueing. The head start is bounded, so that a stream of new keys cannot starve the
+ * The head start that a previously idle job key gets in the round-robin order, like a new flow in fair queueing. The
+ * key goes ahead of all keys that were served within this time. The bound keeps a stream of new keys from starving the
  * others.
  */
 const HEAD_START_MS = 60_000
 /**
- * How often to recheck a job key whose high-priority job is waiting for a slot held by its lower-priority jobs. When
- * those jobs end, they reschedule the key at their own priority, so without polling the waiting job would start late.
+ * How often to recheck a job key whose high-priority job is blocked because low-priority jobs hold all the key's
+ * concurrency slots. A finishing job reschedules the key only at that job's low priority, so without polling the
+ * high-priority job would start late.
  */
 const PRIORITY_POLL_MS = 1_000
 const HELD_BACK_POLL_MS = { min: 1_000, max: 60_000 } as const
 
 /**
- * A job key that this worker is about to serve, because it has claimed the key's turn in the round-robin order or its
- * notice of a new job.
+ * A job key that this worker has claimed for scheduling, because the key reached the front of the round-robin order or
+ * received a new job.
  */
 export interface Visit {
   readonly group: Group
@@ -41,8 +42,8 @@ export interface PlanInput {
   /** How many jobs one job key starts in each round of the round-robin. */
   readonly batchSize: number
   /**
-   * The last queue position that this worker has claimed, set only if more work is waiting after it. The claimed job
-   * keys must not start extra jobs that would overtake that work.
+   * The queue position of the last row that this worker claimed. It is set only if more work is waiting behind that
+   * row, and stops the claimed job keys from starting extra jobs ahead of that work.
    */
   readonly frontier: Pick<Position, 'priority' | 'dueAt' | 'order'> | undefined
   readonly nextMoment: () => Moment
@@ -67,9 +68,10 @@ interface Contender {
 }
 
 /**
- * Decides which jobs with a key start now, and where each key goes in the round-robin order. Every plan keeps the
- * invariant that a key with a startable job will be served again: it has a turn in that order, a notice of a new job,
- * or a running job that writes a turn when it ends.
+ * Decides which keyed jobs start now, and where each job key goes in the round-robin order.
+ *
+ * Invariant: a key with a startable job is never forgotten. It always has a turn (an entry in the round-robin order), a
+ * notice (a row that announces a new job), or a running job that writes a turn when it ends.
  */
 export function planTurns(input: PlanInput): GroupPlan[] {
   const now = input.nextMoment()
@@ -84,8 +86,8 @@ export function planTurns(input: PlanInput): GroupPlan[] {
       contenders.set(visit, { place: placeOf(visit, priority, input.nextMoment), jobs, count: 0 })
       return true
     }
-    // The job key already has a turn in the round-robin order, so start nothing now. Write that turn again, because
-    // another worker may have claimed it without seeing the new job.
+    // The job key is already waiting in the round-robin order, so start nothing now. Rewrite its entry, in case another
+    // worker has just consumed that entry without seeing the new job.
     plans.push({
       hash: visit.group.hash,
       started: [],
@@ -99,7 +101,7 @@ export function planTurns(input: PlanInput): GroupPlan[] {
     inOrder.map(([, contender]) => contender),
     input,
   )
-  // The job keys that were served rejoin the round-robin order in the order in which they were served.
+  // Requeue the served job keys at the back of the round-robin, keeping their relative order.
   for (const [visit, contender] of inOrder) plans.push(planOf(input, visit, contender))
   for (const visit of visits) if (!contenders.has(visit)) plans.push(planOf(input, visit, undefined))
   return plans
@@ -192,8 +194,8 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
   const turn =
     queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
   if (turn !== undefined) operations.push(putTurn(queue, turn, turn.dueAt > now.atMs))
-  // Write the turns that schedule this key when its delayed jobs are due. They normally exist already, but one is
-  // missing if a job that shared it was removed, or if the worker that had claimed it died.
+  // Rewrite the turn rows that schedule this key when its delayed jobs become due. They normally exist already, but a
+  // turn is lost if another job with the same due time is removed, or if a worker claims the turn and dies.
   if (visit.hasNotice || turn === undefined) {
     for (const job of delayed)
       if (job.dueAt !== NEVER) operations.push(putTurn(queue, turnFor(hash, job), true))

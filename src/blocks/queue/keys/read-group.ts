@@ -11,8 +11,9 @@ import { CONCURRENCY_MAX } from './key-limits.ts'
 const JOBS_MAX = 24
 const BYTES_MAX = 400_000
 /**
- * The number of concurrency slot rows that the first read of a job key has room for. Further slots need another
- * request. The number is small because job rows, which may be large, fill any unused room in the page.
+ * How many rows the first read of a job key allows for concurrency slots. A key with more occupied slots needs another
+ * request. The number is small because, if the key has fewer, the read returns extra job rows instead, and those can be
+ * large.
  */
 const SLOTS_PER_PAGE = 16
 
@@ -37,7 +38,7 @@ export interface Group {
   readonly startable: StoredJob[]
   /** The first due job after those in `startable`, and whether it has to wait for a concurrency slot of its key. */
   next?: { readonly job: StoredJob; readonly needsSlot: boolean }
-  /** The first job that is not due, of each priority that was read. */
+  /** For each priority that was read, the first job that is not due yet. */
   readonly delayed: StoredJob[]
   /** A due retry that the circuit breaker holds back. */
   heldBack?: StoredJob
@@ -77,7 +78,9 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
   let readsSlots = false
   let slotsNeeded = 0
   let sizeBytes = 0
-  /** The row key prefix of jobs to skip, because none of the remaining jobs of that section and priority can start. */
+  /**
+   * Rows with this key prefix are skipped. It is set when no further job of the current section and priority can start.
+   */
   let skipped: string | undefined
   for (let from = prefix; ; ) {
     const [to, limit] = readsSlots ? [afterSlots, CONCURRENCY_MAX] : [prefixEnd(prefix), pageRows]

@@ -60,9 +60,9 @@ export async function readHeld(
 }
 
 /**
- * Reads the row of the running job for each ticket (a job id and fencing token). The row's key includes the job's queue
- * position, which most job ids contain. For other ids the position is read from a locator row, which always exists by
- * the time a remote worker gets the job.
+ * Reads the `run` row of each ticket (a job id and fencing token). Finding that row requires the job's queue position.
+ * Most job ids encode it; otherwise it comes from the job's locator row, which is written before a remote worker
+ * receives the job.
  */
 async function readRunRows(
   { context, queue }: QueueRef,

@@ -29,8 +29,8 @@ export const LINGER_MS = 60_000
  */
 const CHECK_TIMEOUT_MS = 10_000
 /**
- * How long a poll on a rate-limited queue waits for its final scan after `waitMs`, before it returns no jobs. It is
- * short because that scan may be blocked by the rate limiter.
+ * After `waitMs`, a long poll scans the queue once more before returning empty. This is the time limit of that scan on
+ * a rate-limited queue. It is short because the rate limiter may block the scan.
  */
 const LIMITED_CHECK_MS = 1_000
 /**
@@ -50,7 +50,10 @@ export interface PollRequest extends Recipient {
 interface Poll extends PollRequest {
   /** Whether claimed jobs are being handed to this poll. */
   isServed: boolean
-  /** Whether the poll's `waitMs` has passed. It then ends with the next scan of the whole queue that finds nothing. */
+  /**
+   * Whether the poll's `waitMs` has passed. If so, the poll returns empty as soon as a full scan of the queue finds no
+   * job.
+   */
   isDue: boolean
   readonly end: (outcome: RemoteJob<unknown>[] | { readonly error: unknown }) => void
 }
@@ -87,7 +90,7 @@ class JobDispatcher {
   readonly #context: BlockContext
   readonly #options: DispatcherOptions
   readonly #where: string
-  /** The dispatcher has its own session, so that no lease is kept alive once it has stopped. */
+  /** The dispatcher uses its own session instead of the client's, so that it can release the lease when it stops. */
   readonly #session: ClaimSession
   readonly #slots = new ConcurrencySlots(0)
   readonly #claimer: JobClaimer
@@ -171,7 +174,7 @@ class JobDispatcher {
     })
   }
 
-  /** Restarts the time after which an idle dispatcher stops. */
+  /** Resets the idle timer, which stops the dispatcher after `LINGER_MS`. */
   keepRunning(): void {
     this.#linger?.cancel()
     if (this.isIdle && !this.#closing.signal.aborted)
@@ -214,8 +217,8 @@ class JobDispatcher {
   }
 
   /**
-   * Called when a scan of the queue starts. Returns a function to call if it finds nothing, which ends the polls whose
-   * wait had already expired when the scan started.
+   * Called before each scan of the queue. If any polls have used up their `waitMs`, returns a callback that answers
+   * them with no jobs. The claimer calls it if the scan finds nothing.
    */
   #beginCheck(): (() => void) | undefined {
     const due = [...this.#polls].filter(({ isDue, isServed }) => isDue && !isServed)

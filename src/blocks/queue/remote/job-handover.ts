@@ -19,7 +19,7 @@ import { failureCompletion, outcomesOf } from './remote-failures.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease } from './remote-lease.ts'
 import type { RemoteJob } from './remote-types.ts'
 
-/** The queue definition and the options of one caller of `claim`. */
+/** The remote worker that is to receive jobs: how to decode them, and the lease options that it requested. */
 export interface Recipient<Data = unknown> {
   readonly reader: QueueReader<Data>
   readonly lease: RemoteLease
@@ -104,8 +104,8 @@ export class JobHandover {
   }
 
   /**
-   * Returns the operations that make the remote worker the holder of a job. That worker later sends only the job's id,
-   * so if the id does not contain the job's queue position, a locator row records it.
+   * Returns the operations that make the remote worker the holder of a job. The job must later be found by its id
+   * alone, so if the id does not encode the job's queue position, they also write a locator row with that position.
    */
   #relabel(claimed: ClaimedJob, holder: Holder): Operation[] {
     const { queue } = this.#dependencies
@@ -115,9 +115,9 @@ export class JobHandover {
   }
 
   /**
-   * Commits the handover of jobs to a remote worker, and repeats it until its outcome is known. Each repeat compares
-   * the same rows, so at most one is applied. If the session of this process ends first, the jobs are recovered like
-   * those of any dead worker.
+   * Commits the handover of jobs to a remote worker, and retries until the outcome is known. Every retry is conditional
+   * on the same row versions, so at most one succeeds. If this process's session ends first, the jobs are recovered
+   * like those of any dead worker.
    */
   async #commit(
     all: readonly { readonly offer: Offer; readonly operations: readonly Operation[] }[],

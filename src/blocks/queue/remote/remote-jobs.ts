@@ -130,7 +130,10 @@ export class RemoteJobs<Data, Result> {
     )
   }
 
-  /** Ends the attempts as failed. A repeated call is refused with `lease-lost`, and uses no further attempt. */
+  /**
+   * Reports the jobs' current attempts as failed. Reporting the same attempt twice gives `lease-lost`, and does not
+   * count as a second failure.
+   */
   async fail(jobs: readonly JobFailure[], options: CallOptions = {}): Promise<readonly TicketResult[]> {
     const tickets = checkTickets(jobs, options)
     const failures = jobs.map((job) => [job.error, actionOf(job)] as const)
@@ -147,9 +150,9 @@ export class RemoteJobs<Data, Result> {
   }
 
   /**
-   * Turns a remote job's id and fencing token into a claim for `holding` and for `tx.confirm`, which completes the job
-   * with `result` in the commit of the transaction. Throws `lease-lost` or `job-cancelled` if the claim has ended. Its
-   * signal never fires.
+   * Converts a remote job's id and fencing token into a `Claim` for use in a transaction. Pass it as `holding` to fence
+   * writes, or to `tx.confirm` to complete the job with `result` when the transaction commits. The claim's signal never
+   * fires. Throws `lease-lost` or `job-cancelled` if the worker no longer holds the job.
    */
   async attach(job: JobSuccess<Result>, options: CallOptions = {}): Promise<Claim> {
     const reader = this.#reader

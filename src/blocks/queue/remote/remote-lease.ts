@@ -2,8 +2,8 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 
 /**
- * The options of a remote worker. They are stored in the session row of its claim, because any process may have to apply
- * them. That row is JSON, so the field names are fixed.
+ * The options of a remote worker. They are stored in its lease row, because any process may handle the worker's next
+ * request. The row is JSON, so the field names must not change.
  */
 export interface RemoteLease {
   readonly leaseMs: number

@@ -54,7 +54,8 @@ export async function updateHeld(
       }),
     )
     const conflicts: number[] = []
-    // Send the commits one at a time, because those of a heartbeat all rewrite the same lease row, and would conflict.
+    // Send the commits one at a time. In a heartbeat, they all rewrite the same lease row, so concurrent commits would
+    // conflict.
     while (planned.length > 0) {
       const batch = planned.splice(0, countThatFits(planned.slice(0, UPDATES_PER_COMMIT_MAX)))
       if (await commit(source.context, batch, call)) hasWritten = true

@@ -16,8 +16,9 @@ export interface LockEvents {
 const abandoned = Symbol('abandoned')
 
 /**
- * Tracks the locks that one run of a saga function takes around its steps. A step never returns once the run has ended
- * or its branch of a `steps.race` has lost. The function then cannot release its lock, so this class does.
+ * Tracks the locks that a saga function holds while it awaits steps. If the run ends, or the step's `steps.race` branch
+ * loses, the step's promise never settles, so the `dure.lock` call around it never finishes. This class releases such
+ * locks.
  */
 export class BodyLocks {
   readonly #runtime: BlockRuntime

@@ -1,18 +1,19 @@
 import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
 
 /**
- * How long `steps.race` delays its other branches for a branch that is running code other than steps, and so may be
- * about to win.
+ * A `steps.race` branch that is running ordinary (non-step) code may be about to win, so the other branches are paused
+ * meanwhile. This is the maximum length of that pause.
  */
 const ACTIVE_MS_MAX = 5_000
 /**
- * How long `steps.race` waits for a branch that is busy with non-step code and has not completed any step yet. It is
- * shorter than `ACTIVE_MS_MAX` because the branch may be awaiting a promise that another branch resolves.
+ * How long `steps.race` pauses its other branches while one branch runs ordinary code before its first step. The limit
+ * is short because that code may be awaiting a promise that a paused branch would resolve.
  */
 const FIRST_MS_MAX = 1_000
 /**
- * How long `steps.race` waits for a branch that has completed no step, while a step that began outside the race is
- * pending. It is short because the branch may simply be awaiting that step, which cannot be detected.
+ * How long `steps.race` pauses its other branches for a branch that has completed no step, if a step that began outside
+ * the race is still pending. The limit is very short because the branch may only be awaiting that outside step, which
+ * looks the same as running its own code.
  */
 const AMBIGUOUS_MS_MAX = 250
 
@@ -23,17 +24,17 @@ interface Activity {
 }
 
 /**
- * Tracks the branches of an undecided `steps.race` that await something other than a step, such as a schema or a lock.
- * Such a branch may be about to win. Until it finishes, waits for a step or times out, the other branches get no step
- * results and the saga is not suspended.
+ * Tracks the busy branches of an undecided `steps.race`: those that await something other than a step, such as schema
+ * validation or a lock. A busy branch may be about to win, so meanwhile the other branches receive no step results and
+ * the saga is not suspended. A branch stops being busy when it finishes, awaits a step, or exceeds a time limit.
  */
 export class BranchActivity {
   readonly #calls: ReadonlySet<PendingCall>
   readonly #nowMs: () => number
   readonly #branches = new Map<Branch, Activity>()
   /**
-   * The race branches that lost in an earlier run of the saga, and when each last continued. They are replayed so that
-   * their steps register their compensations.
+   * The race branches that lost in an earlier run of the saga, each with the time when it last started or resumed. They
+   * are replayed only so that their steps register their compensations.
    */
   readonly #losers = new Map<Branch, number>()
 
@@ -77,8 +78,8 @@ export class BranchActivity {
   }
 
   /**
-   * Returns the time until which a step that ended at `eventMs` must wait to return, because other race branches are
-   * still running their own code; 0 if there are none.
+   * Returns until when to withhold the result of a step that ended at `eventMs`, because another race branch is running
+   * non-step code and may win first. Returns 0 if no branch is doing so.
    */
   untilMs(eventMs = 0): number {
     let untilMs = 0

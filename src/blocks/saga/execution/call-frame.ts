@@ -65,7 +65,8 @@ export function withOuter<Link extends { readonly outer: Link | undefined }>(
 }
 
 /**
- * Returns this branch of a `steps.race` if it has lost, or else an enclosing branch that has. Undefined if none has.
+ * Returns the innermost `steps.race` branch that has lost, among `branch` and the branches that enclose it. Undefined
+ * if none has lost.
  */
 export const lostBranch = (branch: Branch | undefined): Branch | undefined =>
   withOuter(branch).find(({ race, key }) => race.winner !== undefined && race.winner !== key)

@@ -28,9 +28,9 @@ export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: P
 }
 
 /**
- * Makes parallel steps return in the order in which they completed (their rank), one per event-loop iteration, both in
- * the first run and on replay. It never waits for a step that the saga function has not called, because new code may
- * have removed it.
+ * Delivers the results of parallel steps in the order in which the steps completed, one per event-loop iteration, so
+ * that a replay sees the same order as the first run. It does not wait for a recorded step that the saga function has
+ * not called, because a code change may have removed that step.
  */
 export class CompletionOrder {
   readonly #runtime: BlockRuntime
@@ -79,7 +79,10 @@ export class CompletionOrder {
     return rank === rankOf(record) ? record : { ...record, rank }
   }
 
-  /** Announces that a step is about to return or throw with this record. Steps that completed later wait for it. */
+  /**
+   * Reserves a finished step's place in the completion order. Steps that completed later do not return until this one
+   * has.
+   */
   expect(call: PendingCall, record: StepRecord): void {
     this.#add(call, { rank: rankOf(record), order: record.order })
   }

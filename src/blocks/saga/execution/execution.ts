@@ -37,7 +37,7 @@ export class Execution implements Steps {
     return this.#scheduler.compensations
   }
 
-  /** Why the run was stopped, if it is to be retried. */
+  /** The error that stopped this replay, if the saga is to be retried later instead of compensated. */
   get replayFailure(): ReplayFailure | undefined {
     return this.#scheduler.replayFailure
   }

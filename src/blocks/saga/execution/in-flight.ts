@@ -5,8 +5,9 @@ import type { BlockRuntime } from '../../core/block-context.ts'
 import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 
 /**
- * The longest time that a step may wait while the saga holds a lock; the saga is not suspended meanwhile. It exceeds
- * the longest default retry backoff, so that steps inside a lock can be retried.
+ * Maximum time that a step may wait while the saga function holds a lock. A saga cannot be suspended while it holds a
+ * lock, so a longer wait is an error. The limit is just above the longest default retry backoff, so that steps inside a
+ * lock can be retried.
  */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 
@@ -29,7 +30,10 @@ interface WaitOptions {
   readonly isForMessage?: boolean
   /** Returns true once the wait is obsolete, because its branch of a `steps.race` has lost. */
   readonly isOver?: () => boolean
-  /** Whether the running handler of another step awaits this step. If so, the wait can end even after `stop`. */
+  /**
+   * Whether this step was called by another step's handler that is still running. If so, the wait still resolves after
+   * `stop`, so that the outer handler can finish.
+   */
   readonly isNested?: () => boolean
 }
 
@@ -46,8 +50,8 @@ interface Dependencies {
   /** Returns the steps that are waiting inside a `steps.race` that has no winner yet. */
   readonly raceWaits: () => readonly Waiting[]
   /**
-   * Returns true if the saga function is about to continue although no step is running. The run then stays open, and
-   * `settleIfHeld` must be called once this becomes false.
+   * Returns true if no step is running but the saga function is about to continue, so the saga must not be suspended
+   * yet. Call `settleIfHeld` when this turns false.
    */
   readonly isActive: () => boolean
   /**
@@ -113,8 +117,8 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // Fast path: if nothing is pending, end the run now instead of waiting a millisecond for the timer that `settle`
-    // has just set. That timer only serves to let waiting steps that are already due end first.
+    // Fast path: if nothing is pending, end the run now instead of waiting for the 1 ms timer that `settle` has just
+    // set. That timer is needed only to let overdue waits resolve before the run ends.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
       if (
@@ -161,8 +165,8 @@ export class InFlight {
   until(name: string, untilMs: number, options: WaitOptions = {}): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
-        // Do not end the wait if the run has stopped, because the next run continues it, or if its race branch has
-        // lost.
+        // Leave the promise pending in two cases: the run has stopped (the next run resumes the wait), or the step's
+        // race branch has lost.
         if ((this.isOver && !options.isNested?.()) || options.isOver?.()) return
         this.#waits.get(name)?.timer.cancel()
         this.#waits.delete(name)
@@ -215,7 +219,8 @@ export class InFlight {
       return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
     this.#isHeld = !isDone && this.#dependencies.isActive()
     if (this.#isHeld) return
-    // End the waits that are already due now. Suspending the saga for them would only cause another replay at once.
+    // Resolve the waits that are already due. If the saga were suspended for them, it would be woken and replayed
+    // immediately.
     const due = isDone
       ? []
       : [...this.#waits.values()].filter((wait) => wait.untilMs <= nowMs && !wait.isOver?.())

@@ -9,8 +9,8 @@ export interface Delivery {
   /** The message's position in the order of arrival. */
   readonly position: number
   /**
-   * Where the message comes from: an entry of the saga's inbox, or the name of a step that received the message and
-   * whose branch then lost its `steps.race`.
+   * Where the message is stored. Normally this is an entry of the saga's inbox. If a losing `steps.race` branch had
+   * already received the message, it is the name of the step that received it.
    */
   readonly source: Message | string
 }
@@ -22,9 +22,9 @@ export interface Delivery {
 const RETURNED_POSITION = -1e9
 
 /**
- * The messages that a saga has not consumed: those in its inbox, and those that a branch of `steps.race` received
- * before it lost. The latter stay in the journal and are not copied back to the inbox. Storing the winner of the race
- * is therefore enough to make them available again, however large they are.
+ * The messages that a saga can still receive: those in its inbox, and those that a `steps.race` branch received before
+ * it lost. A losing branch's messages are read from its step records in the journal. Copying them back to the inbox
+ * could make the commit that decides the race too large.
  */
 export class Mailbox {
   readonly #journal: Journal
@@ -48,8 +48,8 @@ export class Mailbox {
   }
 
   /**
-   * Returns the deadline for a wait for a message that begins now. The deadline is extended to the send time of a
-   * message that is already in the inbox, so that it is accepted even if its sender's clock is ahead.
+   * Returns the deadline of a `receive` that starts now. If a matching message is already in the inbox, the deadline is
+   * at least that message's send time, so the message is accepted even if its sender's clock is ahead.
    */
   deadline(name: string, waitMs: number): number {
     const { sentAt = 0 } = this.#journal.inbox.messages.find((each) => each.name === name) ?? {}
@@ -99,8 +99,9 @@ export class Mailbox {
     if (source === undefined) return undefined
     // A message that was stored without a send time counts as sent when the saga started, so it is never too late.
     let sentAtMs = Math.min(source.sentAt ?? this.#journal.run.startedAt, this.#nowMs())
-    // Correct for clock skew: a message counts as sent no later than the messages that arrived after it. Messages that
-    // report the end of a child saga are not used for this, because they may be delivered late.
+    // Correct for clock skew by capping the send time at that of any message that arrived later. Skip internal messages
+    // (names that start with `\0`), such as the end of a child saga, because they can arrive long after their send
+    // time.
     for (const later of messages.slice(position + 1)) {
       if (!later.name.startsWith('\0')) sentAtMs = Math.min(sentAtMs, later.sentAt ?? sentAtMs)
     }

@@ -10,8 +10,8 @@ export interface EventTime {
   /** The wall-clock time of the event. */
   readonly realMs: number
   /**
-   * How late the event's step began because no worker was running. When the branches of a race are compared, the event
-   * counts as having happened that much earlier.
+   * How long worker downtime delayed the start of this event's step. It is subtracted from `realMs` when events are
+   * ordered, so that downtime does not change which branch wins.
    */
   readonly lagMs?: number | undefined
   /**
@@ -42,8 +42,8 @@ export interface Waiter {
 interface Dependencies {
   readonly readInbox: () => Promise<void>
   /**
-   * Whether steps outside any race have ended whose results the saga function has not received yet. Race events wait
-   * for those results, because a branch may be awaiting one.
+   * Whether any step outside a race has finished but not yet returned its result to the saga function. Such results are
+   * delivered before race events, because a branch may be awaiting one.
    */
   readonly hasCompletions: () => boolean
   readonly branches: Pick<BranchActivity, 'untilMs'>
@@ -66,9 +66,9 @@ export class RaceTimeline {
   readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
   /**
-   * The running step handlers, each with the time by which worker downtime delayed its start (`lagMs`). A handler's end
-   * is backdated by `lagMs`, so it may sort before events that have already happened. Those events are therefore held
-   * back for `lagMs`.
+   * The step handlers that are running. `lagMs` is how long worker downtime delayed each one's start. A handler's
+   * completion counts as having happened `lagMs` earlier, so other events must wait that long in case the handler turns
+   * out to precede them.
    */
   readonly #running = new Set<{ readonly lagMs: number }>()
   #writes = 0
@@ -87,7 +87,7 @@ export class RaceTimeline {
     this.#dependencies = dependencies
   }
 
-  /** The delay that worker downtime has caused for a race step that begins now. */
+  /** How much earlier a race step that starts now would have started if a worker had been running all the time. */
   get lagMs(): number {
     return this.#lag === 'catching-up' ? Math.max(0, Math.floor(this.#nowMs() - this.#clockMs)) : this.#lag
   }
@@ -118,8 +118,8 @@ export class RaceTimeline {
   }
 
   /**
-   * Runs a write of the journal, and resumes no race branch until it has finished. The step that is being written may
-   * produce an event that is earlier than all the waiting ones.
+   * Runs a journal write, and pauses all race branches until it has finished, because the step being recorded may have
+   * to be delivered before the events that are already waiting.
    */
   async whileWriting<Value>(write: () => Promise<Value>): Promise<Value> {
     this.#writes++
@@ -179,8 +179,9 @@ export class RaceTimeline {
     )
     if (next === undefined) return
     const nowMs = this.#nowMs()
-    // Running handlers and running child sagas (whose `realMs` is `NEVER`) will have their ends backdated by their
-    // `lagMs`. Hold the next event back for that long, in case one of those ends sorts before it.
+    // When a running handler or child saga (`realMs === NEVER`) finishes, its end is backdated by `lagMs`, the time
+    // that it lost to worker downtime. It could then precede the next event, so delay that event by the largest such
+    // lag.
     const unfinished = [...this.#running, ...others.filter(({ realMs }) => realMs === NEVER)]
     const lagMs = Math.max(0, ...unfinished.map((each) => each.lagMs ?? 0))
     this.#wakeAtMs = next.realMs === NEVER ? NEVER : Math.max(next.realMs, next.atMs + lagMs)
@@ -198,8 +199,9 @@ export class RaceTimeline {
       return this.whileWriting(readInbox)
     }
     this.#clockMs = Math.max(this.#clockMs, next.atMs)
-    // The next step inherits the lag (the delay caused by worker downtime) only while another branch has an overdue
-    // event. Otherwise ordinary timer delays would accumulate as lag, and postpone deadlines.
+    // The lag backdates steps to make up for worker downtime. Keep it only while the race is still catching up, which
+    // means that another branch has an overdue event. Otherwise reset it, or ordinary timer delays would add up and
+    // postpone deadlines.
     if (!others.some(({ realMs }) => realMs <= nowMs)) this.#lag = 0
     else this.#lag = next.waiter.kind === 'ended' ? (next.lagMs ?? 0) : 'catching-up'
     this.#resume(next.waiter)
@@ -207,8 +209,8 @@ export class RaceTimeline {
   }
 
   /**
-   * Removes the waits of branches that have lost their race. A losing branch that waits for an outcome that is already
-   * stored is resumed with it, as it would be on replay.
+   * Drops the waits of branches that have lost their race. As an exception, a step whose outcome is already stored
+   * still returns it, because a replay would do the same.
    */
   #dropLosers(): void {
     for (const waiter of this.#waiters.keys()) {

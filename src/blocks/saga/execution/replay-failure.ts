@@ -37,8 +37,8 @@ export function unreachedStep(
 }
 
 /**
- * Classifies an error by itself and its causes: `step` for the stored failure of a step, `transient` for a transient
- * error of Dure, and otherwise `unknown`.
+ * Classifies an error by walking its `cause` chain: `step` for the stored failure of a step, `transient` for a
+ * transient Dure error, and otherwise `unknown`.
  */
 export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
   try {

@@ -124,8 +124,8 @@ export class StepCalls {
     const interruption = this.#interruption
     if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REJECTIONS_MAX)
       return
-    // Warn that cleanup steps do not run after a failure. A call that `interrupt` has already rejected, such as a race,
-    // gets no warning: it began before the failure, so it is not cleanup.
+    // The saga function called a new step after the saga failed, probably for cleanup, so warn that the step will not
+    // run. Calls that began before the failure are no longer in `#pending`, and get no warning.
     if (interruption.rejections++ > 0 && this.#pending.has(call)) {
       this.warnOnce(
         'step-refused',
@@ -143,7 +143,10 @@ export class StepCalls {
     this.#endLateAwaitsSoon()
   }
 
-  /** Logs a warning once per step. Step names that differ only in an id count as one. */
+  /**
+   * Logs a warning once per step name. Names that differ only in an embedded id, such as `ship 1` and `ship 2`, count
+   * as the same.
+   */
   warnOnce(event: string, step: string, message: string): void {
     const where = this.#where
     logOf(this.#context).warnOnce(

@@ -107,7 +107,7 @@ export class StepScheduler {
     return this.#isReplayed.promise
   }
 
-  /** Whether the function runs only to register its compensations. */
+  /** Whether the saga function is being replayed only to register the compensations of its recorded steps. */
   get isReplayOnly(): boolean {
     return this.#replayed !== undefined
   }
@@ -122,8 +122,8 @@ export class StepScheduler {
   track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
     return this.calls.track(name, (call) => {
       const { handler } = call.frame
-      // The race branch that makes this call now waits for a step, so events that were held back for the other branches
-      // can be delivered.
+      // A race branch that runs non-step code pauses the other branches. By calling a step it stops doing so, so check
+      // whether the others can continue.
       this.#recheck()
       if (handler === undefined) return run(call).finally(() => this.completions.turn(call))
       const before = this.#nested.get(name)
@@ -257,7 +257,10 @@ export class StepScheduler {
     return end!
   }
 
-  /** Waits until the record's `untilMs`. With `next`, a message ends the wait earlier. */
+  /**
+   * Waits until the step's deadline, `untilMs`. If the step waits for a message, `next` looks for one, and its arrival
+   * ends the wait early.
+   */
   until(
     call: PendingCall,
     { untilMs, lagMs }: StepRecord,

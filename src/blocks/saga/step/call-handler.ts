@@ -38,8 +38,8 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
 })
 
 /**
- * Calls a step's handler or its compensation once. Returns at the timeout, and when a closing worker releases the saga,
- * even if the handler ignores its signal.
+ * Runs one attempt of a step's handler or compensation. If the attempt times out or a shutdown releases the saga, this
+ * returns at once, even if the handler ignores its abort signal.
  */
 export function callHandler<Result>(
   context: BlockContext,

@@ -41,8 +41,8 @@ import { runStep } from './run-step.ts'
 const JOBS_MAX = 100_000
 const CANCELLATIONS_AT_ONCE = 32
 /**
- * The number of bookkeeping writes in each commit that adds jobs: the step's record, the fan-out's progress row, and
- * the row that tells the saga's workers which queue to collect results from.
+ * The number of extra writes in each commit that adds jobs. One updates the step's record, one writes the row that
+ * tracks the jobs' progress, and one registers the queue from which the saga's workers collect the results.
  */
 const OWN_OPERATIONS = 3
 
@@ -110,8 +110,8 @@ export function jobsStep(
       return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
     })
     const ended = scheduler.journal.steps.get(name)!
-    // Delete the rows that tracked the jobs, in the background. The worker keeps the saga until this has finished.
-    // After a crash, the rows are deleted later together with the saga.
+    // Delete the rows that tracked the jobs, in the background. The worker keeps its claim on the saga until they are
+    // gone. If it crashes first, they are removed when the saga itself is deleted.
     void withStore(scheduler, () =>
       closeFanOut(scheduler.context.store, fanOutOf(scheduler, ended.jobs!), ended.jobs!.outcomes === 'rows'),
     )
@@ -232,8 +232,8 @@ function openFanOut(scheduler: StepScheduler, step: string, jobs: JobsRecord): O
 }
 
 /**
- * Computes the outcome of a `steps.jobs` step from the collected outcomes of its jobs. If a job has failed the step, it
- * first cancels the jobs that have not ended.
+ * Computes the outcome of a `steps.jobs` step from the outcomes of its jobs. If the step fails because one job has
+ * failed, the unfinished jobs are cancelled first.
  */
 async function conclude(
   scheduler: StepScheduler,
@@ -279,8 +279,8 @@ async function cancelJobs(
   const open = Array.from({ length: jobs.added }, (_, index) => index).filter(
     (index) => !collected.has(index),
   )
-  // Cancel from the last job to the first. Workers claim jobs from the first on, so cancelling a running job early
-  // would free its worker to start one that is not cancelled yet.
+  // Cancel in reverse order, so that waiting jobs are cancelled before running ones. Cancelling a running job first
+  // would free its worker to start the next waiting job.
   while (open.length > 0) {
     signal.throwIfAborted()
     await Promise.all(

@@ -24,9 +24,9 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (winner === undefined) await decide(scheduler, call, race, values)
     const value = values.get(race.winner!)
     await Promise.allSettled([value])
-    // Parallel steps resolve in their recorded order. On replay, add the race to that order only now that its winning
-    // branch has finished. Doing so earlier could deadlock, with the branch's steps queued behind the race that awaits
-    // them.
+    // On replay, parallel steps (including this race) return in their recorded completion order. Reserve the race's
+    // place in that order only after its winning branch has finished. Otherwise the branch's steps could wait for the
+    // race while the race waits for them.
     if (winner !== undefined) scheduler.completions.expect(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
   })
@@ -44,8 +44,8 @@ function runBranch(
     const returned = run()
     const earlier = scheduler.calls.callOf(returned)
     if (earlier === undefined || earlier.frame.branch === branch) return returned
-    // This branch only returns the promise of a step that began outside it, such as a sleep that several races share as
-    // their deadline. Wait for that step, and then treat its end as an event of this branch.
+    // This branch just returns the promise of a step that was started outside the branch, such as a sleep that several
+    // races share as their deadline. Wait for that step, and use its end time as this branch's finish time.
     branches.forget(branch)
     await Promise.allSettled([returned])
     const record = scheduler.journal.steps.get(earlier.name)

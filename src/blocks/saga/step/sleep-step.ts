@@ -25,8 +25,9 @@ export async function sleepStep(
     end: {},
     endedAt: record.untilMs!,
   })
-  // Store the end of a sleep only if a replay cannot infer it from the time. That is so if it ended out of order with
-  // parallel steps (`rank` is set), or if it is in a race branch, which may lose either before or after the sleep ends.
+  // A replay can normally tell from the clock that a sleep has ended, so the end is stored in only two cases. In a race
+  // branch, the replay must know whether the sleep ended before the branch lost. With `rank` set, the sleep's order
+  // among parallel steps differs from what its due time implies.
   if (frame.branch !== undefined || ended.rank !== undefined)
     await scheduler.write(() => scheduler.journal.write(name, ended))
 }
@@ -38,12 +39,12 @@ function hasSlept(
   branch: Branch | undefined,
 ): boolean {
   const lost = lostBranch(branch)
-  // Race branches store the ends of their sleeps, so in a losing branch an unrecorded sleep never ended. Older Dure
-  // versions, whose records have no `kind`, did not store them. For those, check whether the sleep was due when the
-  // race was decided.
+  // A sleep in a race branch always records its end, so no record means that the branch lost first. Older Dure releases
+  // (whose records have no `kind`) did not record the end; such a sleep has ended if it was due before the race was
+  // decided.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-  // A replay that only registers compensations is looking for a later step that has already begun, so this sleep must
-  // have ended.
+  // This replay runs only to reach later steps and register their compensations. Those steps began in an earlier run,
+  // so this sleep must have ended.
   if (scheduler.isReplayOnly) return true
   return !isRacing(branch) && untilMs <= scheduler.nowMs()
 }

@@ -19,8 +19,8 @@ interface Attempt {
 }
 
 /**
- * Calls the handler of a step once, and returns what is to be stored. Undefined if the attempt was interrupted and does
- * not count.
+ * Runs one attempt of a step's handler, and returns the step's updated journal record. Returns undefined if the attempt
+ * was interrupted, in which case it does not count toward the retry limit.
  */
 export async function attemptStep(
   context: BlockContext,
@@ -80,7 +80,10 @@ export async function attemptStep(
   return { ...next, errorDetails: details, untilMs }
 }
 
-/** Passes a returned value to `use` as soon as it is available, before other code can mutate it. */
+/**
+ * Calls `use` with a handler's return value: synchronously for a plain value, or once it resolves for a promise. An
+ * unconditional `await` would let other code mutate a plain value first.
+ */
 export function whenReturned<Result>(
   returned: unknown,
   use: (value: unknown) => Result | Promise<Result>,

@@ -10,7 +10,7 @@ import { checkDataSize } from '../storage/journal.ts'
 import type { StepEnd } from '../storage/saga-rows.ts'
 import { withoutIds } from './call-handler.ts'
 
-/** Decodes a stored value again for each reader, so that mutating it cannot reach the journal. */
+/** Returns a decoded copy of a stored value, so that the caller can mutate it without changing the journal. */
 export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): Value | Promise<Value> {
   const value: unknown = typeof stored === 'object' ? JSON.parse(JSON.stringify(stored)) : stored
   return schema === undefined ? (value as Value) : readBySchema(schema, value)
@@ -71,8 +71,8 @@ interface StoredResult {
 }
 
 /**
- * Warns if a `Date` or a class instance is read back as another type. It warns once per step, ignoring ids in the step
- * name.
+ * Warns if storing a result as JSON changes its type, as with a `Date` or a class instance. It warns once per step
+ * name; names that differ only in an embedded id count as the same.
  */
 export function warnIfTypeChanges(
   context: BlockContext,

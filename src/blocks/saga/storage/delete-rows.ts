@@ -7,8 +7,8 @@ import type {
 import { limits } from '../../../ports/key-value/limits.ts'
 
 /**
- * Deletes the rows of a key range in batches. Each commit is conditional on `comparisons`. Returns false as soon as one
- * of them fails.
+ * Deletes the rows of a key range in batches. Each commit is conditional on `comparisons`. Stops and returns false if a
+ * comparison fails.
  */
 export async function deleteRows(
   store: KeyValueStore,

@@ -60,8 +60,8 @@ export function parseCallback(callback: string): FanOutId & { readonly index: nu
 }
 
 /**
- * The key of the row that tells the workers of a saga to collect outcomes from a queue. It is stored among the inboxes,
- * under an empty saga id, because the workers already watch that range.
+ * The key of the row that tells a saga's workers to collect job outcomes from `queue`. It lies in the key range of the
+ * sagas' inboxes (under an empty saga id), so the workers' existing watch of that range reports it.
  */
 export const sourceKey = (saga: string, queue = ''): Uint8Array => rowKey(saga, 'in', '', queue)
 
