@@ -13,7 +13,10 @@ export interface Ran {
   readonly stderr: string
 }
 
-/** Runs a command line in this process. Any address resolves to `store`, unless `connect` is given. */
+/**
+ * Runs a command line in this process. By default the command uses `store`, whatever address it connects to. Pass
+ * `connect` to override that.
+ */
 export async function runInProcess(
   args: readonly string[],
   {

@@ -31,7 +31,7 @@ const memberColumns: readonly Column[] = [
 ]
 
 interface ListedTopic extends TopicSummary {
-  /** Set if the events are in Kafka and `--kafka` is missing, so that their number and the lag are unknown. */
+  /** Set if the topic's events are in Kafka but `--kafka` was not given. The event count and lag are then unknown. */
   readonly isExternal?: true
 }
 

@@ -9,7 +9,7 @@ interface TrimTopicOptions extends GlobalOptions {
   readonly upTo?: string
 }
 
-/** `dure topic trim`: deletes events, and names the consumer groups for which events are retained. */
+/** `dure topic trim`: deletes old events, and lists the consumer groups whose unread events had to be kept. */
 export async function trimTopic(
   context: CommandContext,
   name: string,

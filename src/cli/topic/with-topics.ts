@@ -42,13 +42,17 @@ export function withTopics<Result>(
   })
 }
 
-/** The names of the event stores, whose events stay in the store even if topics are in Kafka. */
+/**
+ * Returns the names of the event stores (used for event sourcing). Their events are always in Dure's key-value store,
+ * even when ordinary topics are in Kafka.
+ */
 async function readableEventStores(store: KeyValueStore, call: CallOptions): Promise<ReadonlySet<string>> {
   const names = new Set<string>()
   try {
     for await (const name of eventStoreNames(store, call)) names.add(name)
   } catch (error) {
-    // Ignore `forbidden`: a user whose role covers one topic may not list event stores, but may still query that topic.
+    // Ignore `forbidden`. A user with access to only one topic cannot list the event stores, but the command must still
+    // work for that topic.
     if (!(error instanceof DureError && error.code === 'forbidden')) throw error
   }
   return names

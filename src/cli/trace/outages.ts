@@ -1,6 +1,6 @@
 import type { FailureJson, TraceSummary } from '../../server/traces/traces-json.ts'
 
-/** A service without a failure for this long has recovered. */
+/** An outage is considered over when the service has had no failure for this long. */
 const QUIET_MS = 5_000
 /** Matches HTTP client errors (4xx other than 429), which do not indicate an outage. */
 const WRONG_REQUEST = /^status 4(?!29)\d\d$/

@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { NodeHttp } from '../cluster/node-http.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 
-/** Queries all nodes and returns the responses that arrive, because applications may send spans to any node. */
+/** Queries every node, because applications may send spans to any of them. Returns the successful responses. */
 export async function queryNodes<Result>(
   options: GlobalOptions,
   command: string,

@@ -15,7 +15,7 @@ const POLL_MS = 20
  */
 export type Evidence = { readonly version: Version } | { readonly token: string }
 
-/** Waits until every member has applied a change of a user, and warns about those that have not. */
+/** Waits until every node has applied a change to a user account, and warns about nodes that do not in time. */
 export async function confirmOnNodes(
   context: CommandContext,
   options: GlobalOptions,

@@ -43,7 +43,7 @@ function wanted(given: UserOptions, before?: User): Pick<User, 'roles' | keyof U
   }
 }
 
-/** Adds a user and prints its token, which is not stored. */
+/** Adds a user and prints the user's token. Only a fingerprint of the token is stored. */
 export function addUser(
   context: CommandContext,
   name: string,
@@ -120,7 +120,7 @@ interface Changed {
   readonly token?: string
 }
 
-/** Throws `invalid` if the user name is not valid. */
+/** Generates a random token for a user, with its fingerprint. Throws `invalid` if the user name is not valid. */
 export function newToken(name: string): { readonly token: string; readonly fingerprint: string } {
   checkResourceName('user', name)
   const token = tokenOf(name, randomBytes(32).toString('base64url'))

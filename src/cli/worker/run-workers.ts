@@ -24,7 +24,7 @@ export interface RunWorkersOptions extends GlobalOptions {
   readonly processes: { readonly least: number; readonly most: number }
 }
 
-/** The target number of processes. `calmMs` is the time since a job last waited. */
+/** Decides how many worker processes should run. `calmMs` is how long the backlog has been empty. */
 export function processesWanted(
   running: number,
   { least, most }: RunWorkersOptions['processes'],
@@ -44,7 +44,10 @@ interface Work {
   readonly load: () => Promise<number | undefined>
 }
 
-/** `dure queue run`: scales the processes of a program with the backlog of its queue, until this command is interrupted. */
+/**
+ * `dure queue run`: runs a worker program until interrupted, and scales the number of its processes with the queue's
+ * backlog.
+ */
 export function runQueueWorkers(
   context: CommandContext,
   name: string,
@@ -62,7 +65,7 @@ export function runQueueWorkers(
   })
 }
 
-/** `dure topic run`: scales the processes of a program with the lag of its consumer group. */
+/** `dure topic run`: runs a consumer program, and scales the number of its processes with the group's lag. */
 export function runGroupMembers(
   context: CommandContext,
   { topic, group }: { readonly topic: string; readonly group: string },
@@ -131,7 +134,7 @@ async function runWorkers(
       else if (wanted < running.length) change(wanted, ', because nothing is waiting')
     }
   } finally {
-    // Stop the processes however the command ends, including when the store refuses a poll.
+    // Always stop the worker processes, even if the command ends because polling the backlog failed.
     over.abort()
     await Promise.all(all)
   }

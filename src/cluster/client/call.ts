@@ -21,8 +21,9 @@ export const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 
 /**
- * One client call: it retries until it gets a final response or reaches its deadline, and ends exactly once.
- * If any attempt may have taken effect, a later refusal cannot make the outcome `failed`.
+ * One client call, including its retries. It retries until it gets a final response or reaches its deadline, and
+ * completes exactly once. If any attempt may have taken effect, the call's error has the outcome `unknown`, even if a
+ * later attempt is definitely refused.
  */
 export class Call<Value> {
   readonly #dependencies: CallDependencies
@@ -95,7 +96,7 @@ export class Call<Value> {
     if (isClosed) return this.fail(this.#error('closed', 'the client was closed'))
     const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
-    // A call that must not be retried after a timeout gives its attempt all the remaining time.
+    // If the call cannot be retried after a timeout, let this attempt use all the time until the deadline.
     const attemptMs = this.#repeatsUnknown
       ? backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, this.#unanswered)
       : leftMs

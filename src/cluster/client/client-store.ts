@@ -120,7 +120,10 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** Only leaderless keyspaces support `update`, and any node can serve them. */
+  /**
+   * Updates a counter or set. These exist only in leaderless keyspaces, which any node can serve, so the request needs
+   * no routing.
+   */
   update(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written> {
     return this.#first.update(key, changes, options)
   }
@@ -216,8 +219,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Handles an empty keyspace that was split into partitions while the watch `before` was open. Returns a replacement
-   * watch, which reads every partition from its beginning.
+   * Replaces the watch `before` after its keyspace was split into partitions. The keyspace was empty at the split, so
+   * the new watch reads every partition from its beginning.
    */
   async #watchFromSplit(
     name: string,
@@ -245,9 +248,9 @@ export class ClientStore implements KeyValueStore {
     if (!this.#maps.all.has(name)) return undefined
     if (from !== undefined && !isOfPartitions(from)) {
       if (this.#isBeforeSplit(name, from)) return undefined
-      // A system group cursor from after the split cannot be resumed in the partitions. If it predates the write of the
-      // partition map, fail with `compacted`. A later cursor is left to `PartitionsWatch`, which rejects it as
-      // `invalid`; otherwise a caller that takes a new cursor after each `compacted` error would loop forever.
+      // The cursor belongs to the system group but was taken after the split, so it has no position in the partitions.
+      // If it is older than the partition map, fail with `compacted`. If it is newer, let `PartitionsWatch` reject it
+      // as `invalid`: callers react to `compacted` by taking a new cursor, so that error would make them loop forever.
       if (readCursor(from).position.index <= this.#maps.versionOf(name))
         return new ReroutingWatch({ found: Promise.reject(noCursorInPartitions(name)) })
     }
@@ -364,8 +367,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Whether the cluster can read several partitions from one snapshot. If the node reports a protocol version too old
-   * to have partitions at all, the node must be lagging, and support is assumed.
+   * Whether the cluster can read several partitions from one snapshot. Partitions are known to exist here, so a node
+   * that reports a protocol version without partitions has stale information. In that case, assume support.
    */
   async #supportsSnapshotReads(options: CallOptions): Promise<boolean> {
     const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))

@@ -67,8 +67,8 @@ export class ClientWatch implements Watch {
   }
 
   /**
-   * The number of changes delivered. The count and `cursor` advance slightly before the waiting consumer
-   * resumes.
+   * The number of changes delivered. This count and `cursor` advance when a pending `next()` is resolved, which is
+   * slightly before the consumer's code sees the change.
    */
   get count(): number {
     return this.#count
@@ -186,8 +186,8 @@ export class ClientWatch implements Watch {
 }
 
 /**
- * Converts a change from its wire format. It copies the bytes, because a view would retain the whole message, or let
- * the caller modify an in-process node's memory.
+ * Converts a change from its wire format, copying the key and value. Without the copy, they would keep the whole
+ * message buffer alive, and the caller could modify the data of a node that runs in the same process.
  */
 function changeOf({ key, value, version, ordinal }: WireChange, history: number): Change {
   const cursor = cursorOf({ history, index: version as number as CursorPosition['index'], ordinal })

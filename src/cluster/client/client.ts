@@ -44,7 +44,7 @@ export interface AcknowledgedTransaction extends Transaction {
 
 /** A transaction as the client sends it: with lease ids instead of `Lease` objects, and ranges in their wire format. */
 export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operations' | 'ranges'> {
-  /** The key ranges that the commit depends on. If present, the list is not empty. */
+  /** Key ranges that must not have changed since they were read, or the commit fails. Never an empty list. */
   readonly ranges?: readonly CommandRange[]
   readonly operations: readonly CommandOperation[]
 }
@@ -84,7 +84,7 @@ export class Client {
     this.renewer = new LeaseRenewer(this.#dependencies)
   }
 
-  /** A client of another group, on the same connections, with a session of its own. */
+  /** Creates a client for another Raft group. It shares this client's connections, but has its own session. */
   toGroup(group: GroupId): Client {
     return new Client(this.#dependencies.runtime, this.#dependencies.transport.toGroup(group), group)
   }
@@ -144,7 +144,7 @@ export class Client {
       () => ({ kind: 'status' }),
       (response) => {
         if (response.status !== 'json') return call.fail(unexpected(response))
-        // The first release does not report a version, so it is assumed to use the oldest one.
+        // A node that runs Dure's first release does not report a protocol version, so assume the oldest version.
         const { protocol_version = PROTOCOL_VERSION_MIN } = JSON.parse(response.json) as {
           readonly protocol_version?: number
         }
@@ -327,7 +327,7 @@ function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
   return end > 0 && key![0] !== FIRST_OF_BLOCKS ? settingsKey(text(key!.subarray(0, end))) : undefined
 }
 
-/** The keys of Dure's building blocks begin with a plus sign. */
+/** The first byte (`+`) of every internal key of Dure's building blocks, such as queues and locks. */
 const FIRST_OF_BLOCKS = 0x2b
 
 /**
@@ -358,8 +358,8 @@ function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTrans
 }
 
 /**
- * Counts the rows at the start of a partition's first page that are write intents (locks of cross-partition
- * transactions) and not data. Returns 0 if the request itself asks for intent rows.
+ * A partition puts write intents (locks of cross-partition transactions) before the data rows of a read's first page.
+ * Returns the number of those intent rows, or 0 if the request reads the intents themselves as its data.
  */
 function intentsBefore(request: PageRequest, rows: readonly StoredRow[]): number {
   const [asked] = request.kind === 'get-many' ? request.keys : [request.from]

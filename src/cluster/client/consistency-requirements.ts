@@ -10,9 +10,9 @@ export const hasRequirements = ({ consistency, session, read }: ReadOptions): bo
   consistency === 'causal' || session !== undefined || read !== undefined
 
 /**
- * Reduces a read's options to `strong` or `eventual`, for requests that cannot carry more. A read that asks for causal
- * consistency, a session or a quorum becomes `strong`, which satisfies all three. Undefined selects the keyspace's
- * default level.
+ * Maps read options to `strong` or `eventual`, for request types that support only those two levels. A read that asks
+ * for causal consistency, a session or a quorum becomes `strong`, which satisfies all three. Returns undefined if the
+ * options name no level, so that the keyspace's default applies.
  */
 export function plainLevel(options: ReadOptions): 'strong' | 'eventual' | undefined {
   if (hasRequirements(options)) return 'strong'
@@ -36,8 +36,8 @@ export function readWithRequirements(
 }
 
 /**
- * Returns the ordering requirements sent with a write: the version that it must follow, and the siblings that it
- * replaces. Returns undefined if there are none, which gives a request that every node version supports.
+ * Returns a write's ordering requirements: the version that the write must follow, and the siblings (concurrent values)
+ * that it replaces. Returns undefined if there are no requirements, so that older nodes understand the request.
  */
 export function writeRequirements(
   key: Uint8Array,
@@ -51,9 +51,9 @@ export function writeRequirements(
 }
 
 /**
- * Builds the causal context that a read returns and a later write passes back: the dots (ids of the concurrent values)
- * that the node sent, prefixed with a checksum of the key. The checksum detects use with another key, where the dots
- * would remove values that were never read.
+ * Builds the causal context that a read returns and a later write passes back. It consists of a checksum of the key,
+ * followed by the dots (ids of the concurrent values) that the node sent. The checksum detects a context that is passed
+ * with the wrong key, which would otherwise overwrite values that the caller never read.
  */
 export const contextOf = (key: Uint8Array, dots: Uint8Array): string =>
   `${checksum(key).toString(36)}/${text(dots)}`

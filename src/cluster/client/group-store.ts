@@ -87,9 +87,9 @@ const NEW_READS_VERSION = 4
 export interface PartitionSupport {
   /** The store of the system group, which has the leases. */
   readonly first: GroupStore
-  /** Whether a read is stale because one of the write intents (locks) it found belongs to a committed transaction. */
+  /** Whether any of these write intents (pending writes) has committed, which makes the read that found it stale. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
-  /** Resolves when the transaction that locks the key may have released it. */
+  /** Waits for the transaction that has locked the key. The key is not guaranteed to be free afterwards. */
   free(key: Uint8Array, options: CallOptions): Promise<unknown>
 }
 
@@ -110,8 +110,8 @@ export class GroupStore implements KeyValueStore {
   readonly #run: RunCall = (...call) => this.#call(...call)
   readonly #partition: PartitionSupport | undefined
   /**
-   * The default consistency level of reads. It starts as `strong`, which every node version understands, and becomes
-   * `own` (each keyspace's default) once a keyspace refuses `strong`. That refusal proves that all nodes support `own`.
+   * The level for reads that specify none. It starts as `strong`, because old nodes do not know `own` (the keyspace's
+   * default). It becomes `own` once a leaderless keyspace refuses `strong`: such a cluster has no old nodes.
    */
   #usualLevel: 'strong' | 'own' = 'strong'
 
@@ -161,8 +161,8 @@ export class GroupStore implements KeyValueStore {
     validateKeys(keys)
     validateReadOptions(options)
     const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
-    // Every cluster with partitions supports multi-key reads. So if a partition's node reports an older version, it is
-    // merely lagging and no emulation is needed.
+    // Emulate the multi-key read on an old cluster, but never in a partition: every cluster with partitions supports
+    // multi-key reads, so an old version reported there is only stale information.
     if (isOld && this.#partition === undefined) return emulateGetMany(this, keys, options)
     const level = this.#usualLevel
     try {
@@ -221,7 +221,7 @@ export class GroupStore implements KeyValueStore {
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd
         : readRange
-    // Optimization hints need a recent protocol version. Only `valueBytesMax` is worth a request to check the version.
+    // Read hints need a recent cluster. Checking its version costs a request, so do that only for `valueBytesMax`.
     if (options.valueBytesMax !== undefined) await this.#protocol.reaches(CLAIMS_VERSION, options)
     const sendsHints = this.#protocol.hasReached(CLAIMS_VERSION)
     const level = this.#usualLevel
@@ -239,7 +239,7 @@ export class GroupStore implements KeyValueStore {
     return { ...options, consistency: plainLevel(options) ?? this.#usualLevel }
   }
 
-  /** If a leaderless keyspace refused the default read level (`strong`), switches to `own` and returns true. */
+  /** If a keyspace refused the default level `strong`, switches to per-keyspace defaults. Returns true to retry. */
   #learnsLevel(error: unknown, level: 'strong' | 'own', options: ReadOptions): boolean {
     const isRefused = error instanceof DureError && error.code === 'unsupported'
     if (!isRefused || plainLevel(options) !== undefined || level === 'own') return false
@@ -394,7 +394,7 @@ export class GroupStore implements KeyValueStore {
     return result
   }
 
-  /** Returns a function that detects if a read missed a committed transaction. Eventual reads are not checked. */
+  /** Returns a check for whether a read missed a committed cross-partition write. `eventual` reads skip the check. */
   #isOld(options: ReadOptions): IsOld {
     const { signal, timeoutMs } = options
     const partition = this.#partition

@@ -5,8 +5,8 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 export const FIRST_GROUP = groupId(0)
 
 /**
- * The Raft group suffix of a cursor or lease id. It is empty for the system group, so strings from releases
- * without groups stay valid, and those releases can parse the strings of a single-group store.
+ * Returns the suffix that names the Raft group in a cursor or lease id. The system group (group 0) has no suffix, which
+ * keeps its strings compatible in both directions with releases that had only one Raft group.
  *
  * ```ts
  * groupSuffix(groupId(0), 10) // ''

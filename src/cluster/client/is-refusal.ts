@@ -1,12 +1,12 @@
 import { DureError } from '../../foundation/errors.ts'
 
-/** Whether a node refused a request as unsupported, so that it certainly changed nothing and may be sent in another way. */
+/** Whether a node refused a request as unsupported. The request had no effect, so a fallback is safe. */
 export const isRefusal = (error: unknown): boolean =>
   error instanceof DureError && error.code === 'unsupported' && error.outcome === 'failed'
 
 /**
- * Rethrows an error, converting `protocol` to `unsupported` with advice to upgrade: a Dure 0.1.0 node reports a command
- * that it does not know as malformed.
+ * Rethrows an error. A `protocol` error becomes `unsupported` with advice to upgrade, because Dure 0.1.0 nodes report
+ * unknown commands as protocol errors.
  */
 export function refusedByOldNode(error: unknown): never {
   if (!(error instanceof DureError) || error.code !== 'protocol') throw error

@@ -1,6 +1,6 @@
 import type { Request } from '../wire/envelope/envelope.ts'
 
-/** Whether a request may have changed something even if it got no response. */
+/** Whether the request can change data. If such a request gets no response, its outcome is unknown. */
 export const isWriteRequest = (request: Request): boolean =>
   request.kind === 'command' ||
   request.kind === 'member' ||

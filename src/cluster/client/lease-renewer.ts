@@ -4,8 +4,9 @@ import { LeaseBatch } from './lease-batch.ts'
 import type { GrantedLease, RenewedLease } from './renewed-lease.ts'
 
 /**
- * Renews leases in batches and reports a lost lease: immediately if the cluster no longer has it, and
- * otherwise, when renewals get no response, before the cluster can expire it.
+ * Renews leases in batches, and notifies the holder when a lease is lost. If the cluster responds that a lease is gone,
+ * the holder is notified at once. If renewals get no response, the holder is notified before the cluster can expire the
+ * lease.
  *
  * ```ts
  * const kept = renewer.keep(granted, (reason) => controller.abort(reason))

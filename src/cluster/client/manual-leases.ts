@@ -8,7 +8,7 @@ import { leaseOf, leaseString } from './lease-string.ts'
 import type { RunCall } from './run-call.ts'
 
 /**
- * Leases that remote holders renew themselves, by id. The HTTP lease routes use them.
+ * Leases that are not renewed automatically: the holder must renew each one by its id. The HTTP API uses them.
  *
  * ```ts
  * const { id } = await store.manualLeases.grant(10_000)

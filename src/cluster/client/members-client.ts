@@ -8,7 +8,7 @@ import { errorOf } from './error-response.ts'
 import type { Transport } from './transport.ts'
 
 const TIMEOUT_MS = 5_000
-/** The default timeout of a removal. It is long, because a removal includes the handover of the member's data. */
+/** The default timeout for removing a member. It is long, because the member first hands over its data. */
 const REMOVE_TIMEOUT_MS = 60_000
 
 /**
@@ -108,8 +108,8 @@ export class MembersClient {
   }
 
   /**
-   * Administers a keyspace that was created with settings: repairs its replicas, locates a key, or reports
-   * each node's share. Actions that scan all keys may take long, so they are not retried.
+   * Sends an administrative request for an explicitly created keyspace: repair its replicas, locate a key, or report
+   * each node's share of the keys. Actions that scan all keys can be slow, so they are not retried.
    */
   keyspace<Result>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Result> {
     if (request.action === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
@@ -140,7 +140,7 @@ export class MembersClient {
 
   /**
    * Sends a request about a node that is leaving the cluster. Returns undefined if the responding node is too old to
-   * support it, and so interprets it as naming an unknown keyspace.
+   * support it. The request uses a reserved keyspace name, so an old node responds that the keyspace does not exist.
    */
   async #departure<Result>(
     action: Parameters<typeof departureRequest>[0],

@@ -23,12 +23,12 @@ export class NativeClaims {
   }
 
   /**
-   * Sends a claim to the state machine. Returns undefined if it moved no rows and the caller must fall back to
-   * emulating the claim with a range read and a commit.
+   * Sends a claim (an atomic select-and-move of rows) to the state machine. A result of undefined means that no rows
+   * were moved, and that the caller must emulate the claim with a range read and a commit.
    */
   async send(request: ClaimRequest, options: CallOptions): Promise<ClaimResult | undefined> {
-    // Skip the `await` once the cluster's protocol version is known to support claims, so that claims and commits are
-    // sent in the order in which they were called.
+    // Avoid the `await` if the cluster is already known to support claims. Awaiting would let a commit that is called
+    // later be sent before this claim.
     const isSupported =
       this.#protocol.hasReached(CLAIMS_VERSION) || (await this.#protocol.reaches(CLAIMS_VERSION, options))
     if (!isSupported) return undefined

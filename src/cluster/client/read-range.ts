@@ -53,8 +53,8 @@ export async function* readRange(
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
-  // Keep this read's snapshot alive by rereading the first row of the range. A node releases a snapshot after serving
-  // its last row, but that cannot happen here: a range with an open snapshot has more than one row.
+  // Keep this read's snapshot alive by rereading the first row of the range. A node releases a snapshot when it serves
+  // the range's last row, but the first row is never the last here: a single-row range keeps no snapshot open.
   const leaveViews = views?.add(() => {
     if (snapshot === 0) return
     const first = { from: range.from, to: range.to, limit: 1 }
@@ -116,8 +116,8 @@ export async function* readToTheEnd(
 }
 
 /**
- * Copies bytes before they are returned to the caller. A view would retain the whole message, or let the caller modify
- * an in-process node's data.
+ * Copies bytes before they are returned to the caller. Without the copy, they would keep the whole message buffer
+ * alive, and the caller could modify the data of a node that runs in the same process.
  */
 export const owned = (bytes: Uint8Array): Uint8Array =>
   bytes.length > IN_HEAP_BYTES_MAX ? new Uint8Array(bytes) : smallCopy(bytes, 0, bytes.length)

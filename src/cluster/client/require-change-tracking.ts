@@ -14,9 +14,9 @@ export const writesDefinitions = ({ operations }: Transaction): boolean =>
   operations.some(({ kind, key }) => kind === 'put' && keyspaceTrackedBy(key) !== undefined)
 
 /**
- * Throws `unsupported` unless the cluster records which keys were written without updating their secondary indexes. The
- * client must check this before it writes index definitions: an older node would store them like any other row, and the
- * indexes would then become inconsistent unnoticed.
+ * Throws `unsupported` unless the cluster supports change tracking, which records writes that bypass the secondary
+ * indexes. Call this before writing index definitions. An older node would store the definitions but track nothing, so
+ * the indexes could silently become inconsistent.
  */
 export async function requireChangeTracking(
   runtime: Runtime,

@@ -1,8 +1,9 @@
 import { assert } from '../../foundation/assert.ts'
 
 /**
- * The sequence numbers of one session, taken in order and released in any order. All numbers below `lowWater`
- * are released, so the cluster may discard their responses.
+ * Allocates the sequence numbers of a session's writes. A number is released when its write completes, which can happen
+ * in any order. All numbers below `lowWater` are released, so the cluster can discard the responses that it stores to
+ * deduplicate those writes.
  */
 export class SequenceWindow {
   #next = 1

@@ -9,8 +9,8 @@ import { sessionExpired } from './complete-write.ts'
 import { type Session, SessionManager } from './session.ts'
 
 /**
- * The maximum number of writes in flight. The session stores a response for each, so further writes wait in a
- * queue.
+ * The maximum number of writes in flight; further writes wait in a queue. The limit exists because the cluster stores a
+ * response for each write in flight, to deduplicate its retries.
  */
 const WRITES_IN_FLIGHT_MAX = 8_192
 

@@ -13,8 +13,8 @@ export interface Transport {
    */
   request(request: Request, timeoutMs: number, done: (response: Response) => void): void
   /**
-   * Opens a watch on one node. Batches may be delayed, duplicated or lost, which their sequence numbers
-   * reveal. `ended` is called at most once, possibly before this returns, and never after `end()`.
+   * Opens a watch on one node. Batches may be delayed, duplicated or lost; the receiver can detect this from their
+   * sequence numbers. `ended` is called at most once, possibly before this method returns, and never after `end()`.
    */
   watch(
     request: Extract<Request, { kind: 'watch' }>,

@@ -182,8 +182,8 @@ export class WatchStream {
   }
 
   /**
-   * Whether the buffer of unconsumed changes is at most half of the flow-control window. Batches from earlier
-   * subscriptions count too, so a stalled consumer holds at most one and a half windows.
+   * Whether the unconsumed changes fill at most half of the flow-control window. Changes received before a reconnect
+   * count too, so the buffer of a stalled consumer never exceeds one and a half windows.
    */
   get #hasRoom(): boolean {
     return 2 * this.#receivedBytes <= this.#windowBytes
@@ -206,7 +206,7 @@ export class WatchStream {
     }
     if (!this.#isReady) {
       this.#isReady = true
-      // Report the position before this batch, so that a watch resumed from it does not miss the batch.
+      // Report the position that precedes this batch, so that a watch resumed from that position includes the batch.
       this.#events.ready(this.#position!)
       if (subscription !== this.#subscription) return
     }

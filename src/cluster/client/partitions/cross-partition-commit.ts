@@ -39,8 +39,8 @@ const TIMEOUT_MS = 5_000
 const FINISH_MS_MAX = 5_000
 const PAUSE_MS_MAX = 50
 /**
- * The version reported for a cross-partition commit. No key ever has it: the keys were written in several
- * groups, each at its own version.
+ * The placeholder version that a cross-partition commit returns. Such a commit has no single real version, because each
+ * Raft group assigns its own. The placeholder never matches the version of a key.
  */
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
@@ -54,7 +54,7 @@ interface OwnTransaction extends TransactionRef {
 
 interface Numbered<Item> {
   readonly item: Item
-  /** The item's index in the transaction. */
+  /** The item's index in the original transaction's list of comparisons or operations. */
   readonly at: number
 }
 
@@ -232,8 +232,8 @@ export class CrossPartitionCommit {
   }
 
   /**
-   * Tries to free a key that another transaction has locked. Returns false if this transaction must release
-   * its own keys and retry. An older transaction has priority, but only for keys that it writes.
+   * Tries to free a key that another transaction has locked. This transaction takes priority over the lock holder only
+   * if it is older and writes the key. Returns false if this transaction must release its own locks and retry.
    */
   #free(
     { id, home, startedMs }: OwnTransaction,
@@ -278,12 +278,13 @@ export class CrossPartitionCommit {
     } catch (error) {
       const held = lockedKeyIn(error)
       const isUnknown = error instanceof DureError && error.outcome === 'unknown'
-      // The commit decision failed, but may have been applied. Request an abort, which makes the outcome final even if
-      // messages were lost: the response says that the transaction has committed, or else it never will.
+      // The request to record the commit decision returned an error, but may still have been applied. Request an abort
+      // to settle the outcome: either the response says that the transaction has committed, or the abort ensures that
+      // it never will.
       const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })
       if (isCommitted !== true) {
-        // Release the locks only if the transaction certainly did not commit. If the group that stores the decision
-        // does not respond, it may have committed, so leave the write intents for a later reader to resolve.
+        // Release the locks only if the transaction certainly did not commit. If the outcome is still unknown, leave
+        // the locks (write intents) in place for a later reader to resolve.
         if (isCommitted === false || !isUnknown) this.#release(place, others)
         if (held !== undefined) {
           await this.#resolver.free(home.group, held, call())
@@ -446,8 +447,8 @@ function notHeld(others: readonly Part[], held: readonly Held[], transaction: Tr
 }
 
 /**
- * Returns the version found for each of the transaction's comparisons, in order. Only one group's versions were
- * observed; comparisons in the other groups report their expected version.
+ * Returns one version for each of the transaction's comparisons, in order. Comparisons in `part` get the versions in
+ * `found`. Comparisons in other Raft groups get the version that they expected.
  */
 function allFound(
   { comparisons = [] }: Transaction,

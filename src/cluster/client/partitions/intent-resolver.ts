@@ -21,8 +21,8 @@ export class IntentResolver {
   }
 
   /**
-   * Whether the keys that were just read must be read again. That is the case if the transaction of one of
-   * their `intents` may have committed before the read, without its writes appearing in the result.
+   * Whether a read must be repeated because of the write intents (locks with pending values) that it found. If an
+   * intent's transaction may have committed before the read, the result could be missing that transaction's writes.
    */
   async mustReadAgain(group: GroupId, intents: readonly StoredRow[], options: CallOptions): Promise<boolean> {
     const asked = intents.map(({ key: row, value, version }) => {
@@ -35,8 +35,8 @@ export class IntentResolver {
   }
 
   /**
-   * Waits until a key that a cross-partition transaction has locked may be free, or until the call times out. To avoid
-   * deadlock, the caller must not hold locks on any keys.
+   * Waits for a cross-partition transaction to release its lock on a key, or for the timeout. The key is not guaranteed
+   * to be free afterwards. To avoid deadlock, the caller must not hold locks on any keys.
    */
   async free(group: GroupId, key: Uint8Array, options: CallOptions): Promise<void> {
     const { clock, random } = this.#runtime

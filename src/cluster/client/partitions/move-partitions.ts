@@ -20,8 +20,8 @@ export interface Cluster {
 }
 
 /**
- * Places a partition on the given nodes, with the first as leader. Its other replicas stay. A rebalance may
- * move it again.
+ * Places a partition on the given nodes, with the first as leader. If fewer nodes are given than the replication
+ * factor, existing replicas fill the rest. A later rebalance may move the partition again.
  */
 export function movePartition(
   { store, voters, call }: Cluster,
@@ -75,7 +75,7 @@ export function setDrained(
   return changeLayout(store, decide, call)
 }
 
-/** Throws `invalid` unless the node is a voter, and another voter is not drained. */
+/** Throws `invalid` if the node is not a voter, or if all other voters are already drained. */
 export function checkDrainable(node: NodeId, voters: readonly NodeId[], drained: readonly NodeId[]): void {
   checkVoter(node, voters)
   if (voters.every((voter) => voter === node || drained.includes(voter)))

@@ -4,8 +4,8 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 const RENEW_EVERY_MS = 10_000
 
 /**
- * The snapshots of one scan over several partitions. Keeps all of them open while the reader consumes the
- * rows of one.
+ * Keeps the snapshots of a multi-partition scan alive. Otherwise, while the caller reads one partition's rows, the idle
+ * snapshots of the other partitions would expire.
  */
 export class OpenViews {
   readonly #clock: Runtime['clock']

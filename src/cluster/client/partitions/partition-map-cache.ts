@@ -94,7 +94,10 @@ export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
   return map === undefined ? FIRST_GROUP : partitionOf(map, key, end + 1).id
 }
 
-/** The group that now holds the transaction records of `group`, which may have been split. */
+/**
+ * Returns the Raft group that now holds the transaction records of `group`: its first successor if it was split, and
+ * otherwise `group` itself.
+ */
 export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
   for (const map of maps.values()) {
     const heir = firstSuccessorIn(map, group)

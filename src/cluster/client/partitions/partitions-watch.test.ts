@@ -74,7 +74,7 @@ function watchTwo(learn?: () => readonly Partition[]) {
   return { watch, streams, left: streams[0]!, right: streams[1]! }
 }
 
-/** The last delivered entry of each partition, according to the cursor. */
+/** Decodes a cursor into the log index that the watch has reached in each partition. */
 const entriesIn = (cursor: Cursor | undefined): readonly number[] =>
   cursor!.split('.').map((part) => readCursor(part as Cursor).position.index)
 

@@ -82,7 +82,8 @@ export class PartitionsWatch implements Watch {
     if (this.#end !== undefined) return this.#last
     const positions: string[] = []
     for (const { group, watch, shown, after } of this.#open.values()) {
-      // The partition's watch may be ahead by a change that the consumer has not received yet.
+      // If the partition's watch has produced a change that the consumer has not received yet, its own cursor would
+      // skip that change. In that case, use the cursor of the last delivered change.
       const position = watch.count > shown ? after : (watch.cursor ?? after)
       if (position === undefined) return undefined
       positions.push(cursorOf(readCursor(position).position, group))

@@ -15,7 +15,10 @@ export interface RangePart extends KeyRange {
   readonly groups: readonly GroupId[]
 }
 
-/** Cuts a range, in key order, wherever a split keyspace begins or ends. */
+/**
+ * Divides a key range at the boundaries of partitioned keyspaces. Returns the subranges in key order, each with the
+ * Raft groups that hold it.
+ */
 export function rangeParts(range: KeyRange, maps: ReadonlyMap<string, PartitionMap>): RangePart[] {
   const parts: RangePart[] = []
   let { from } = range
@@ -42,7 +45,9 @@ export function rangeParts(range: KeyRange, maps: ReadonlyMap<string, PartitionM
 
 export type BoundedRange = KeyRange & { readonly to: Uint8Array }
 
-/** The first byte of the keys of building blocks. These keys are never partitioned. */
+/**
+ * The first byte (`+`) of the internal keys of queues, locks and other building blocks, which are never partitioned.
+ */
 const BLOCKS = 0x2b
 
 /**

@@ -4,8 +4,8 @@ import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 export interface ReroutingWatchDependencies {
   readonly found: Promise<Watch>
   /**
-   * The watch that is tried first. It is closed as soon as the `ReroutingWatch` is closed, which also settles the
-   * promise `found`.
+   * The watch that is tried first, while `found` is still pending. Closing the `ReroutingWatch` closes this watch at
+   * once, so that `found` settles.
    */
   readonly first?: Watch
   /**
@@ -16,8 +16,8 @@ export interface ReroutingWatchDependencies {
 }
 
 /**
- * Delegates to a watch that is chosen later, because the client may not know yet that a keyspace is split, or
- * the keyspace may be split during the watch.
+ * A watch that delegates to an underlying watch, which can be chosen late or replaced. This is needed because the
+ * client may not know yet that a keyspace is partitioned, or the keyspace may be split during the watch.
  */
 export class ReroutingWatch implements Watch {
   readonly ready: Promise<Cursor>

@@ -6,8 +6,8 @@ import { intentKey, type LockedKeys, type TransactionRef } from '../../../protoc
 import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 
 /**
- * Maximum number of keys that a cross-partition transaction may lock in one partition (the partition that stores its
- * commit decision needs no locks). Applying the writes takes two operations per key in one commit.
+ * Maximum number of keys that a cross-partition transaction may lock in one partition. The writes must fit in one
+ * commit, at two operations per key. The partition that stores the commit decision takes no locks, so it is exempt.
  */
 export const HELD_MAX = 64
 const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
@@ -17,11 +17,11 @@ const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
  * Keys are strings with one character per byte.
  */
 export type ResolveRequest =
-  /** Checks the transaction whose write intent a read found on the key. Returns true if the key must be read again. */
+  /** Sent when a read finds a write intent (lock) on a key. Returns true if the key must be read again. */
   | (AtKey & { readonly kind: 'read'; readonly place: TransactionRef; readonly version: Version })
   /**
-   * Tries to release another transaction's lock on a key that a commit is waiting for. `writer` identifies the waiting
-   * transaction if it writes the key. Returns true if the key may be free now.
+   * Sent when a commit is blocked by another transaction's lock on a key, to try to release that lock. `writer` is the
+   * blocked transaction, and is set only if it writes the key. Returns true if the commit should try the key again.
    */
   | (AtKey & { readonly kind: 'free'; readonly writer?: TransactionRef })
   /** Aborts the transaction, unless its outcome is already decided. Returns true if it had committed. */
@@ -54,7 +54,7 @@ export function decodeResolveRequest(json: string): ResolveRequest {
   throw new DureError('invalid', 'the request to resolve a transaction is malformed: update the client')
 }
 
-/** Returns undefined if the client's input cannot be decoded or fails the check. */
+/** Decodes and validates input from a client. Returns undefined if it cannot be decoded or fails `check`. */
 export function wellFormed<Value>(decode: () => Value, check: (value: Value) => boolean): Value | undefined {
   try {
     const value = decode()

@@ -15,9 +15,9 @@ const TIMEOUT_MS = 5_000
 const FIRST_ROWS = 2_000
 const PAUSE_MS_MIN = 100
 /**
- * A scan pauses writes to its range long enough for this many attempts to get a consistent snapshot. One attempt may be
- * invalidated by writes that were in flight, one by transactions that had already committed, one succeeds, and one is
- * spare.
+ * The length of a scan's write pause, measured in attempts to take a consistent snapshot. Writes that were in flight
+ * can spoil one attempt, and transactions that had already committed can spoil a second. The third should succeed, and
+ * the fourth is a margin.
  */
 const ATTEMPTS_PER_PAUSE = 4
 
@@ -92,8 +92,8 @@ const isUnavailable = (error: unknown): error is DureError =>
   error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
 
 /**
- * The error for a scan to which not all partitions responded. It replaces the node's error, which mentions a
- * leader without naming the partition and so is misleading if the rest of the cluster is healthy.
+ * Builds the error for a scan in which a partition did not respond. The node's own error mentions a leader but no
+ * partition, which would wrongly suggest that the whole cluster is down.
  */
 const notAllResponded = (count: number, cause: DureError): DureError =>
   new DureError(

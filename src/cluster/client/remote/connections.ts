@@ -32,13 +32,13 @@ interface Waiting {
   readonly changes: boolean
   readonly deadlineMs: number
   /**
-   * Receives the response. It is cleared after the call, because the map of pending requests may retain a deleted
-   * entry, and with it this closure, for a long time (see `IndexedSet`).
+   * The response callback. It is cleared once it has run, so that its closure can be garbage-collected: a `Map` can
+   * keep a deleted entry in memory for a long time (see `IndexedSet`).
    */
   done: (response: Response) => void
 }
 
-/** The requests of one event-loop iteration to one node, which are sent as one message. */
+/** Buffers the requests made to one node during an event-loop iteration, so that they are sent as one message. */
 interface Outbox {
   readonly writer: EnvelopeWriter
   ids: number[]
@@ -52,15 +52,12 @@ const isAnswered = (): void => {}
  */
 const GRACE_MS = 100
 const SWEEP_INTERVAL_MS = 25
-/**
- * The requests buffered for one node are sent immediately, before the end of the event-loop iteration, once they reach
- * this size.
- */
+/** When a node's request buffer reaches this size, it is sent without waiting for the event-loop iteration to end. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 /**
- * The connections of one client. All groups share one connection per node, and the requests of one event-loop
- * iteration share one message.
+ * The connections of one client: one per node, shared by all Raft groups. Requests made to a node during the same
+ * event-loop iteration are batched into one message.
  */
 export class Connections {
   readonly watches: RemoteWatches

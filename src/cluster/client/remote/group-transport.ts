@@ -33,7 +33,10 @@ export class GroupTransport implements Transport, Requester {
    */
   readonly #snapshots = new Map<number, Endpoint>()
   #current = 0
-  /** The index of the address used for watches, after a watch has failed at the current address. */
+  /**
+   * The index of the node address to use for watches. Undefined until a watch fails; until then, watches go to the same
+   * node as requests.
+   */
   #watchesAt: number | undefined
   #findLeaderAtMs = 0
 
@@ -79,7 +82,7 @@ export class GroupTransport implements Transport, Requester {
       ended,
       failed,
     })
-    // A client that only watches sends no other request, and must still learn the other nodes' addresses.
+    // Discover the other nodes, for failover. Requests normally trigger this, but some clients only open watches.
     if (addresses.length === 1) this.#findLeaderWhenDue()
     return watch
   }
@@ -112,8 +115,8 @@ export class GroupTransport implements Transport, Requester {
   }
 
   /**
-   * Forgets which snapshots a disconnected node held. Their next page request goes to another node, which either
-   * reports that the snapshot is gone or forwards the request to the node that holds it.
+   * Forgets which snapshots a disconnected node held. A range read on one of those snapshots then asks another node for
+   * its next page. That node either forwards the request to the snapshot's holder or reports that the snapshot is gone.
    */
   disconnected(from: Endpoint): void {
     for (const [snapshot, holder] of this.#snapshots) if (holder === from) this.#snapshots.delete(snapshot)

@@ -109,7 +109,7 @@ test('a range read continues at the node that holds its snapshot, even if the le
   nodes.answer('range', rows(0))
   expect(ended).toEqual([rows(42), rows(0), rows(0)])
 
-  // The last page released the snapshot, so the request goes to the leader.
+  // The last page released snapshot 42. A new request for it therefore goes to the leader, not to its former node.
   ask(page(42))
   expect(nodes.asked()).toEqual(['range of second:1'])
 })

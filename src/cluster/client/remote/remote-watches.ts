@@ -15,7 +15,7 @@ interface RemoteWatch {
   readonly endpoint: Endpoint
   readonly received: WatchReceiver
   readonly ended: (reason: ErrorResponse) => void
-  /** Called when the node served the watch badly or not at all, so that the next watch uses another node. */
+  /** Called when the node fails to serve the watch, so that the next watch is opened on another node. */
   readonly failed: (endpoint: Endpoint) => void
 }
 
@@ -27,8 +27,8 @@ export interface RemoteWatchesDependencies {
 }
 
 /**
- * The open watches of a client, each tied to one node. The envelopes of one event-loop iteration to a node
- * share one message.
+ * The open watches of a client, each served by one node. Watch requests made to a node during the same event-loop
+ * iteration are batched into one message.
  */
 export class RemoteWatches {
   readonly #dependencies: RemoteWatchesDependencies

@@ -3,7 +3,7 @@ import type { Command } from '../../wire/command/command.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
 
-/** A watch as the node would see it. */
+/** A watch that was opened on a `ScriptedTransport`. The test plays the node by calling its callbacks. */
 export interface ScriptedWatch {
   readonly request: Extract<Request, { kind: 'watch' }>
   readonly received: WatchReceiver

@@ -10,7 +10,7 @@ import type { Request, Response } from '../../wire/envelope/envelope.ts'
 /** This node's replica of the group that holds the users and the topics. */
 export interface LocalRows {
   readonly appliedIndex: () => number
-  /** The first row of a range, or the last one. */
+  /** Returns the first or the last row of a range, as selected by `end`. */
   readonly rowIn: (from: Uint8Array, to: Uint8Array, end: 'first' | 'last') => StoredRow | undefined
 }
 
@@ -47,9 +47,9 @@ const isHead = (head: unknown): head is [id: string, key: string, timeMs: number
   ['string', 'undefined'].includes(typeof head[4])
 
 /**
- * Handles a publisher's retry with an idempotency key that was already used. The client would normally scan the topic
- * for the position of the original event, but a publisher is not allowed to read the topic. So this returns the
- * response of the original commit instead. Returns undefined for any other request.
+ * Handles a duplicate publish (same idempotency key) by a user who may publish to a topic but not read it. A client
+ * normally finds the original event's position by reading the topic, which this user cannot do. So this function
+ * rebuilds the original commit's response. Returns undefined for any other request.
  */
 export function replayPublication(
   rows: LocalRows,
@@ -88,8 +88,8 @@ function publishedOnceTo(request: Request): { sequence: Uint8Array; markerKey: U
 }
 
 /**
- * Finds the sequence number of the event that was committed at a version, by binary search, because versions grow with
- * sequence numbers. For an event that was trimmed, it returns the last trimmed number.
+ * Finds the sequence number of the event that was committed at `version`. Binary search works, because versions
+ * increase with sequence numbers. If the event has been trimmed, returns the last trimmed number.
  */
 function numberCommittedAt(
   { rowIn }: LocalRows,

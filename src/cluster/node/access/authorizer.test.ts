@@ -266,7 +266,8 @@ describe('the guard', () => {
     expect(admit(elsewhere, grant(session))).toEqual(expired)
     expect(admit(elsewhere, grant(sessionId(9)))).toEqual(expired)
 
-    // A partition opens its own sessions, and its log may be far ahead of the system group's.
+    // A session id is a log index, and a partition's log can be far ahead of the system group's. So this very high id
+    // is accepted for a partition, but not for the system group.
     const late = told(writer, { kind: 'session-opened', session: sessionId(1e9) }) as typeof opened
     const asked = grant((late as { session: SessionId }).session)
     expect(admit(writer, asked, PARTITION)).toEqual(grant(sessionId(1e9)))
@@ -301,7 +302,7 @@ describe('the guard', () => {
   test('a user over the rate limit learns when to retry', () => {
     const fast = limited('fast', { requestsPerSecond: 10 })
     const action = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
-    // A burst of one second's allowance, then one request per 100 ms.
+    // The limit of 10 requests per second allows a burst of 10, and then one request every 100 ms.
     expect(Array.from({ length: 10 }, action)).toEqual(new Array(10).fill(undefined))
     expect(action()).toMatchObject({ code: 'overloaded', retryable: true, retryAfterMs: 100 })
     nowMs += 100
@@ -314,7 +315,7 @@ describe('the guard', () => {
     const caller = limited('heavy', limits)
     const action = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
     expect(action()).toBeUndefined()
-    // A response may exceed one second's allowance, which delays the following requests.
+    // A single response can exceed the per-second byte limit. Later requests are then refused for a while.
     authorizer.countBytes(caller, 200 - key.length)
     expect(action()).toMatchObject({
       code: 'overloaded',

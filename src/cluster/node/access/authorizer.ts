@@ -23,14 +23,17 @@ import {
 } from './user-id-cipher.ts'
 import { UserKeyScope } from './user-key-scope.ts'
 
-/** The audit name of a caller who has the client certificate or connects from a node's own machine. */
+/**
+ * The name that the audit log uses for a caller with unrestricted access: one that has the client certificate or
+ * connects from a node's own machine.
+ */
 export const ADMINISTRATOR = 'an administrator'
 
 const PLUS = 0x2b
 
 /**
- * The assumed maximum number of log entries by which this node lags behind the node that opened a session. A session's
- * id is a log index, so an id further ahead than this is refused as made up.
+ * How far a session id may be ahead of this node's log before it is refused as forged. A session's id is the log index
+ * at which it was opened, and the margin allows for this node lagging behind the leader.
  */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
@@ -38,9 +41,9 @@ export interface AuthorizerDependencies extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
-   * The highest session id that can exist for the group, as far as this node knows. A session's id is the log index at
-   * which it was opened. Returns Infinity for a group that opens its own sessions, because that group can recognize
-   * unknown ids itself.
+   * The highest session id that this node knows can exist for a replication group, used to detect forged ids. A
+   * session's id is the log index at which it was opened. Returns Infinity for a group that opens sessions in its own
+   * log, because such a group rejects unknown ids itself.
    */
   readonly sessionsUpTo: (group: GroupId) => number
   readonly protocolVersion: () => number
@@ -102,8 +105,8 @@ export class Authorizer {
     const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
     this.countBytes(caller, requestBytes(request))
-    // Refuse a session id that cannot have been issued yet. Some groups accept sessions that were opened in another
-    // group's log, and would otherwise start a session for a made-up id.
+    // Refuse a session id that is too high to have been issued. Primary-replica keyspaces use sessions that the system
+    // group opened, so they cannot recognize a forged id and would start a session for it.
     const isOpened = decrypted.session <= this.#dependencies.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
     return isOpened ? decrypted.request : { status: 'command', result: { kind: 'session-expired' } }
   }
@@ -115,8 +118,8 @@ export class Authorizer {
   }
 
   /**
-   * The caller's identity to attach when an authorized request is forwarded to another node. Undefined as long as some
-   * member may run an older release that cannot parse it.
+   * Returns the caller's identity, to attach to a request that is forwarded to another node. Returns undefined until
+   * all members are known to run a release that can parse it.
    */
   forwardedCaller(caller: Caller): ForwardedCaller | undefined {
     const { protocolVersion, appliedIndex } = this.#dependencies
@@ -246,9 +249,9 @@ export class Authorizer {
   }
 
   /**
-   * Whether the key is an internal bookkeeping row that this user may use without a role for it. A user with any write
-   * access may use the stored results of their own idempotent transactions, and the fencing row of any worker process
-   * whose random name they know.
+   * Whether the key is an internal row that this user may access without an explicit role. Any user with some write
+   * access may access two kinds of row: the stored results of their own idempotent transactions, and a worker process's
+   * fencing row, which is protected only by its random name.
    */
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
@@ -263,8 +266,9 @@ export class Authorizer {
     switch (permission.kind) {
       case 'write':
         return (
-          // Bookkeeping rows (transaction results and fencing rows) may be written without a role for them. That
-          // exemption does not cover a claim's key range, which may begin at such a row and end anywhere.
+          // Internal bookkeeping rows (transaction results and fencing rows) can be written without an explicit role.
+          // This exemption excludes range writes other than appends, because a range could start at such a row and
+          // extend over any other keys.
           ((permission.to === undefined || permission.append !== undefined) &&
             this.#isBookkeeping(permission.key, user)) ||
           covers(roles, permission.key, permission.to, 'write') ||
@@ -321,8 +325,8 @@ const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8A
   to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
 
 /**
- * Whether the key is the fencing row of a process. Every user may read such a row if it knows the key. The
- * row shows whether a worker is alive, and `dure.health()` reads one as its probe.
+ * Whether the key is a worker process's fencing row, which shows that the worker is alive. Every user may read these
+ * rows by key, and `dure.health()` relies on that for its probe read.
  */
 const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+session\0./s.test(text(key))
 
@@ -346,8 +350,7 @@ function mentionsSystemRow(command: Uint8Array): boolean {
 }
 const SYSTEM_ROW_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
 /**
- * Commands up to this size are searched with a loop, because `Buffer`'s native search is faster per byte but
- * slow to start.
+ * Commands up to this size are searched with a plain loop, because `Buffer`'s native search has a high per-call cost.
  */
 const SHORT_COMMAND_BYTES = 512
 
@@ -358,8 +361,8 @@ function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
 
 function isAudited(permission: RequiredPermission): boolean {
   if (permission.kind === 'write') return permission.key[0] === PLUS && SYSTEM_ROWS.test(text(permission.key))
-  // Of the cluster operations, audit only member and keyspace changes here. The HTTP server audits backups and injected
-  // faults itself, and records the route.
+  // Audit only the operations that change members or keyspaces. Backups and injected faults are audited by the HTTP
+  // server, which also records the route.
   if (permission.kind === 'operate')
     return permission.operation === 'members' || permission.operation === 'keyspaces'
   return permission.kind === 'administer'
@@ -386,8 +389,8 @@ function describePermission(permission: RequiredPermission): string {
 function adviceFor(user: string, permission: RequiredPermission): string {
   const role = roleFor(permission)
   if (role === undefined) return 'dure role list shows the role of each block'
-  // A building block (a queue, a lock and so on) often reads before it writes, so a refused read may only be the first
-  // problem. Also suggest the role that is needed to run the block.
+  // Queues, locks and other building blocks often read before they write, so a user who is given only read access would
+  // be refused again at the write. Also suggest the role that covers both.
   const toRun = role.includes('reader:+')
     ? `; running the block requires ${role.replace('reader:+queue/', 'worker:').replace('reader:', 'writer:')}`
     : ''

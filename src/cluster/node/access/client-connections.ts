@@ -6,8 +6,8 @@ import type { ErrorResponse, Request, RequestEnvelope, Response } from '../../wi
 import type { Authorizer } from './authorizer.ts'
 
 /**
- * The delay before a client whose connection was refused is disconnected. Until then, its requests are answered with
- * the reason. It must not stay connected, because anyone can connect with an invented token.
+ * How long a refused client stays connected, so that its requests can be answered with the reason for the refusal. It
+ * is then disconnected; otherwise anyone could hold connections open with an invalid token.
  */
 const DISCONNECT_DELAY_MS = 3_000
 

@@ -77,8 +77,8 @@ function permissionsForSnapshotRead(json: string): readonly RequiredPermission[]
   const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
-  // Pausing writes also requires read access. Every user may list an empty range, so list access alone would let anyone
-  // request a pause, and any pause delays lease expiry in the whole partition.
+  // A request that pauses writes also needs read access. List access is not enough, because every user may list an
+  // empty range, and even a pause of an empty range delays lease expiry in the whole partition.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 

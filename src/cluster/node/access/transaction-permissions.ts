@@ -26,8 +26,9 @@ const NODES_ONLY: readonly RequiredPermission[] = [
 ]
 
 /**
- * Returns the id of the cross-partition transaction that a commit proves it owns, if any. The proof is the commit's
- * first comparison on a transaction record key, which contains the secret from which the id is derived.
+ * Returns the id of the cross-partition transaction that the commit's sender owns, if any. The sender proves ownership
+ * by including a comparison on a transaction record key that contains the transaction's secret. The id is the hash of
+ * that secret. Only the first such comparison counts.
  */
 export function provenTransaction(comparisons: readonly Comparison[]): string | undefined {
   const proof = comparisons.find(({ key }) => isRecordKey(key))
@@ -35,9 +36,9 @@ export function provenTransaction(comparisons: readonly Comparison[]): string | 
 }
 
 /**
- * The permissions needed to write a cross-partition transaction's internal rows: its write intents (locks) and its
- * commit record. A user may put those of their own transaction, `own`, but never delete them. Undefined for any other
- * row.
+ * The permissions needed to write a cross-partition transaction's write intent (lock) or commit record. A user may put
+ * these rows only for their own transaction, whose id is `own`, and may never delete them. Returns undefined if the
+ * operation writes any other row.
  */
 export function permissionsToWrite(
   operation: CommandOperation,
@@ -47,8 +48,8 @@ export function permissionsToWrite(
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
-  // Of a transaction's internal rows, only a write intent may name a lease. The intent is not removed when the lease
-  // ends; it only passes the lease on to the value that it writes.
+  // Only a write intent (a lock with a pending value) may carry a lease. That lease applies to the value once it is
+  // written, not to the intent itself.
   if (operation.lease !== undefined && (key === undefined || isReadIntentRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
@@ -61,8 +62,8 @@ export function permissionsToWrite(
     // because internal keys are not partitioned. A forged one could pass the read check below, because some internal
     // keys are readable by every user.
     if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
-    // A transaction record never expires, so writing one requires read access to the keys that it lists. A genuine
-    // transaction has that access, because it compared each of these keys.
+    // Require read access to every key that the transaction record lists, because records never expire and so must not
+    // be open to all users. A genuine transaction has that access, because it compared each of these keys.
     return held.map((found) => ({ kind: 'read', key: bytesOf(found) }))
   }
   const intent = wellFormed(() => decodeIntent(row, operation.value), canBeFinished)
@@ -71,9 +72,9 @@ export function permissionsToWrite(
 }
 
 /**
- * The permissions needed to compare a cross-partition transaction's internal row. Only nodes may compare a write
- * intent, because such a commit may bypass the intent's lock (`locked-keys.ts`). Any user may check that a transaction
- * record is absent. Undefined for any other comparison.
+ * The permissions needed for a commit's comparison on an internal row of a cross-partition transaction. Only nodes may
+ * compare a write intent, because that comparison lets the commit bypass the intent's lock (`locked-keys.ts`). Any user
+ * may check that a transaction record is absent. Returns undefined for any other comparison.
  */
 export function permissionsToCompare({
   key,

@@ -15,7 +15,7 @@ test('every node converts the id that a user received back into the log index', 
     expect(Number.isSafeInteger(one.encrypt(place))).toBe(true)
     expect(elsewhere.decrypt(one.encrypt(place))).toBe(place)
   }
-  // Ids that were never issued round-trip too, so the response to a made-up id names that id.
+  // Ids that were never issued must round-trip too, so that a response shows the same id that the user sent.
   for (const madeUp of [1, 55, 2 ** 52, 2 ** 53 - 1]) expect(one.encrypt(one.decrypt(madeUp))).toBe(madeUp)
 })
 

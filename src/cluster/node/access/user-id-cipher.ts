@@ -25,7 +25,7 @@ export class UserIdCipher {
   readonly #encrypted = new Map<number, number>()
   readonly #decrypted = new Map<number, number>()
 
-  /** `secret` is specific to this user and unknown to all users. */
+  /** `secret` is the encryption key. It differs for each user, and only the nodes know it. */
   constructor(secret: string) {
     this.#secret = secret
   }

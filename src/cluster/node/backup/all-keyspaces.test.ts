@@ -191,7 +191,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
   await old.run(fill(await old.start()))
   const [asked, ...down] = old.placementOf('orders').copies
   old.crash(down[0]!)
-  // With one node down, the keyspace `single` is incomplete, because it alone has writes that exist on just one node.
+  // With one node down, only the keyspace `single` is incomplete, because it stores some writes on just one node.
   await expect(old.open(asked!)).rejects.toThrow(/keyspaces? .*single \(node \d did not respond/)
   const withOneDown = await old.read(await old.open(asked!, true))
   expect(withOneDown.missing.map(({ keyspace }) => keyspace)).not.toContain('carts')
@@ -202,7 +202,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
   expect(backup.missing.map(({ keyspace }) => keyspace)).toEqual(
     expect.arrayContaining(['carts', 'orders', 'single']),
   )
-  // The remaining replica is included, although it may be behind.
+  // The backup includes the data of the last surviving replica, but marks it incomplete because it could be stale.
   expect(backup.keyspaces.find(({ name }) => name === 'orders')).toMatchObject({
     keys: 12,
     consistency: 'incomplete',

@@ -86,8 +86,8 @@ const blockKinds = {
 } as const
 
 /**
- * The key prefixes under which a building block's name has two parts: topic and consumer group, or keyspace and linked
- * cluster.
+ * The key prefixes whose names have two parts. A consumer group is named by its topic and group, and a replication link
+ * by its keyspace and remote cluster.
  */
 const TWO_PART_NAMES: readonly string[] = ['+group', '+link']
 const NAMES_MAX = 1_000

@@ -87,7 +87,8 @@ test('a restore leaves the pause of its backup behind, and keeps other rows that
   cluster.until('all chunks', () => isRead)
   const count = (among: readonly Row[], key: Uint8Array) =>
     among.filter((row) => Buffer.from(row.key).includes(Buffer.from(key))).length
-  // Each of the three Raft groups has a pause row, plus an entry for that row in the expiry index.
+  // The backup contains the row that paused cross-partition commits in each of the three Raft groups, plus an expiry
+  // index entry for each of those rows.
   expect(count(rows, pauseKey)).toBeGreaterThanOrEqual(6)
   const restored = restoredRows(rows, [one])
   expect(count(restored, pauseKey)).toBe(0)

@@ -45,7 +45,7 @@ export interface BackupDependencies {
   readonly clusterId: string
   readonly nodeId: NodeId
   readonly table: Table
-  /** Makes the applied state durable in the table. */
+  /** Flushes the state machine's applied changes to its table on disk. */
   readonly flush: (done: () => void) => void
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
@@ -199,7 +199,7 @@ export class Backups {
   }
 }
 
-/** Reads the log time from the first chunk of a snapshot, where it is the first row. */
+/** Reads the Raft group's replicated clock (log time), which is the first row of a snapshot's first chunk. */
 function logTimeIn(chunk: Uint8Array): number {
   const [row] = decodeChunk(chunk)
   return row?.key[0] === space.time ? viewOf(row.value).getFloat64(0) : 0

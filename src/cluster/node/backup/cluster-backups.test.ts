@@ -99,7 +99,7 @@ test('a backup of partitions on several nodes has each transaction whole, or not
   )
   await within(Promise.all(ACCOUNTS.map((name) => store.put(keyOf(name), utf8('100')))))
   const running = Promise.all([transfer('alice', 'zoe'), transfer('yuna', 'karl'), transfer('lea', 'bob')])
-  // One partition's leader responds slowly, so its snapshot is later than the others.
+  // Slow down one partition's leader, so that its snapshot is taken later than those of the other partitions.
   const asked = cluster.nodes[0]!
   const { partitions } = asked.node!.group(groupId(0))!.stateMachine.keyspaces.maps.get('accounts')!
   const leaders = [asked.id as number, asked.node!.status.leader_id]

@@ -23,8 +23,7 @@ import { findUnresponsivePartitions, missingPartitions } from './unresponsive-pa
 
 const RETRY_MS = 100
 /**
- * With `allowIncomplete`, a backup stops waiting for unresponsive partitions, and proceeds without them, once less than
- * this fraction of its timeout is left.
+ * With `allowIncomplete`, a backup skips unresponsive partitions once less than this fraction of its timeout is left.
  */
 const WITHOUT_SILENT_SHARE = 0.6
 
@@ -149,8 +148,8 @@ export class ClusterBackups {
     const opened =
       (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
       (problem, parts) => {
-        // Opening the system group's snapshot involved a strong read, so this node's list of partitions and keyspaces
-        // is now up to date. Accept the snapshots only if that list is the one they were opened for.
+        // Accept the snapshots only if the list of partitions and keyspaces has not changed since they were requested.
+        // This node's list is up to date now, because opening the system group's snapshot required a strong read.
         if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
           return done(undefined, { parts, silent, catalog })
         }

@@ -8,8 +8,8 @@ import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
 /**
- * The minimum TTL of a backup's pause of cross-partition commits. The TTL, normally half of the backup's remaining
- * time, ends the pause if the node that requested it fails.
+ * A backup pauses cross-partition commits by writing a row with a TTL, so that the pause ends even if the node crashes.
+ * The TTL is half of the backup's remaining time, but at least this long.
  */
 const PAUSE_MS_MIN = 3_000
 
@@ -34,9 +34,8 @@ export class DecisionPause {
 
   /**
    * Pauses cross-partition commits by writing a pause row in every Raft group. The system group's row is written first
-   * and acts as a lock, so only one of two concurrent backups proceeds. An existing row in a partition is overwritten,
-   * because it may be a leftover: a split copies the row into new partitions, which the earlier backup does not clean
-   * up.
+   * and acts as a lock against concurrent backups. In partitions, an existing pause row is overwritten: if a partition
+   * was split during an earlier backup, its children inherited a row that this earlier backup did not remove.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)
@@ -73,7 +72,7 @@ export class DecisionPause {
     })
   }
 
-  /** Calls back with the commit's version, or undefined unless it certainly committed. */
+  /** Commits one operation. Calls back with its version, or with undefined if it failed or its outcome is unknown. */
   #commit(
     group: GroupId,
     expected: Version | undefined,

@@ -15,7 +15,7 @@ export interface PausedLink {
   readonly keyspace: string
   readonly own: string
   readonly other: string
-  /** The addresses of the other cluster at the time of the backup. */
+  /** The addresses of the replication link's remote cluster at the time of the backup. */
   readonly addresses: readonly string[]
 }
 
@@ -35,8 +35,8 @@ export type Purpose = 'copy' | 'restore'
 /** The key prefix of the internal topics that serve as outboxes, which hold events that wait to be relayed. */
 const OUTBOX_SEQUENCES = '+topic\0+'
 /**
- * The key prefixes of rows that are not restored. Service registrations name the original's running instances, which
- * would otherwise receive the calls of the new cluster.
+ * The key prefixes of rows that are not restored. Service registrations are dropped, so that clients of the restored
+ * cluster do not call service instances that belong to the original cluster.
  */
 const DROPPED = ['+service\0']
 const PLUS = 0x2b
@@ -84,8 +84,8 @@ export class Isolation {
         yield rows
         continue
       }
-      // Insert the row that pauses the outbox at its place in key order. Whether an outbox exists is known by now,
-      // because the sequence rows that reveal it sort before all user keys.
+      // Insert the row that pauses the outbox relay here, to keep the rows in key order. `#hasOutbox` is already final,
+      // because it is set from the topics' sequence rows, which sort earlier.
       isPastOutboxPause = true
       yield* [rows.slice(0, at), this.#outboxPause(), rows.slice(at)]
     }
@@ -120,8 +120,8 @@ export class Isolation {
     try {
       link = pausedLink(JSON.parse(text(rowContent(row.value))), 'restore')
     } catch {
-      // Keep a malformed link record unchanged. It needs no pause, because no node runs such a link; each leader only
-      // logs it.
+      // Keep a malformed replication link record unchanged. It need not be paused, because nodes only log such a record
+      // and never run its link.
       return row
     }
     const { keyspace, own, other, paused } = link
@@ -132,9 +132,9 @@ export class Isolation {
 }
 
 /**
- * Moves the name that the original cluster used for two-phase commits into the list of inherited names, because the
- * restored cluster chooses a new name. Newer entries sort first, so the new row precedes those of earlier restores, and
- * the rows stay in key order.
+ * Converts the row with the original cluster's two-phase commit name into an entry of the list of inherited names. The
+ * restored cluster will choose a name of its own. The new entry's key sorts before those from earlier restores, which
+ * keeps the output rows in key order.
  */
 function inheritedName({ value }: Row): Row {
   const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')

@@ -22,7 +22,7 @@ import {
 const PLUS = 0x2b
 const SPACE_BYTES_MAX = 32
 
-/** The first part of the name of an internal row or sequence, such as `+queue`. Undefined for any other table key. */
+/** Returns the prefix, such as `+queue`, of the key of an internal row or sequence. Undefined for any other key. */
 export function internalSpaceOf(key: Uint8Array): string | undefined {
   if ((key[0] !== space.user && key[0] !== space.sequence) || key[1] !== PLUS) return undefined
   const head = key.subarray(1, SPACE_BYTES_MAX)
@@ -30,7 +30,7 @@ export function internalSpaceOf(key: Uint8Array): string | undefined {
   return text(end === -1 ? head : head.subarray(0, end))
 }
 
-/** Whether a backup row is a lease, is attached to one, or tracks one. */
+/** Whether a backup row is a lease, a key attached to a lease, or internal bookkeeping for a lease. */
 export function belongsToLease(found: Row): boolean {
   const { key, value } = rowOfGroup(found).row
   if (key[0] !== space.user) return key[0] === space.lease || key[0] === space.leaseKey
@@ -73,7 +73,7 @@ export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number
  * because they sort differently; `seedTables` builds them.
  */
 export async function* rowsOfRecords(snapshot: RecordSnapshot): AsyncGenerator<Row[]> {
-  // The rows may rely on any feature of this release, so the cluster must not start with an older protocol.
+  // Record the newest protocol version for the restored cluster, because the rows may use any feature of this release.
   const protocol = new Uint8Array(2)
   viewOf(protocol).setUint16(0, PROTOCOL_VERSION_MAX)
   yield [{ key: Uint8Array.of(space.protocol), value: protocol }]

@@ -120,8 +120,8 @@ export class QuorumScan {
     this.#collect(range, settings, deadlineMs, (pages) => {
       const gap = this.#gapIn(keyspace)
       if (gap !== undefined && !this.missing.some((known) => known.keyspace === name)) {
-        // Wait for unresponsive members only until the first keyspace is recorded as incomplete: every further keyspace
-        // would wait for the same members.
+        // Retry unresponsive members only if no keyspace has been recorded as incomplete yet. Otherwise the backup
+        // would wait for the same members again for every keyspace.
         const mayWait = this.missing.length === 0
         if (mayWait && this.#retry(deadlineMs, () => this.#readPage(keyspace, deadlineMs, done))) return
         if (!this.#allowIncomplete) return done(incomplete([gap]), undefined)
@@ -140,9 +140,9 @@ export class QuorumScan {
   }
 
   /**
-   * Reads one page of the range from the members. A handoff writes a row to its new node and then drops it from the old
-   * one, so a single round of requests can miss it on both. Where handoffs happen, a second round begins after the
-   * first has ended, and finds the row on the new node.
+   * Reads one page of the range from the members. A row that is moving between nodes can be missed: the new node may be
+   * read before the row arrives, and the old node after the row is dropped. So if rows can be moving, the page is read
+   * a second time after the first read has finished, which finds the row on its new node.
    */
   #collect(
     range: KeyRange,

@@ -11,10 +11,9 @@ import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /**
- * Which kinds of table row a restored cluster takes from a backup. Rows tied to the old cluster's sessions and log are
- * dropped: a client that continued its session would mistake results from another history for its own. Idempotency
- * records are kept, because a client may retry its request against the restored cluster, and without the record the
- * write would happen twice.
+ * Which kinds of table row are restored from a backup. Rows tied to the old cluster's sessions and log are dropped, so
+ * that a client cannot resume a session whose state has been rolled back. Idempotency records are kept, so that a
+ * request retried against the restored cluster is not applied twice.
  */
 const taken: Readonly<Record<keyof typeof space, boolean>> = {
   time: true,

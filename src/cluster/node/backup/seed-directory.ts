@@ -25,17 +25,18 @@ import { called, ResumingSeeder, SnapshotSeeder, type TableSeeder } from './seed
 const SYSTEM: GroupId = groupId(0)
 
 /**
- * How far past the backup a restored cluster's log starts. The old cluster kept running after the backup. Versions and
- * fencing tokens are log indexes, and the new cluster's must exceed all that were ever issued.
+ * The number of log indexes that a restored cluster skips after the backup's last index. Versions and fencing tokens
+ * are log indexes, and the old cluster went on issuing them after the backup. The gap makes every new one larger than
+ * any that the old cluster issued.
  */
 export const RESTORED_INDEX_GAP = 1_000_000_000
 
-/** The initial positions of a restored cluster's groups. */
+/** The log position at which each Raft group of a restored cluster starts. */
 export type RestoredPositions = ReadonlyMap<GroupId, TablePosition>
 
 /**
- * The positions of one node's groups: the system group, its partitions, its primary-replica keyspaces, and its table of
- * quorum replicas.
+ * Returns the starting log position of each table that a restored node hosts: the system group, partitions,
+ * primary-replica keyspaces, and the table shared by quorum keyspaces.
  */
 export function restoredPositions(
   header: BackupHeader,
@@ -49,8 +50,8 @@ export function restoredPositions(
   }
   for (const { id, name, copies, index, term } of header.keyspaces?.primary ?? []) {
     const voters = replicasOf(name, nodes, copies)
-    // Use at least term 1, because term 0 means "before the first entry". The backup can have term 0 if it read a
-    // replica without the leader's confirmation that the replica was up to date.
+    // Use at least term 1, because term 0 means "before the first entry". A backup can contain term 0 if it fell back
+    // to reading a stale replica.
     if (voters.includes(node))
       places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
   }

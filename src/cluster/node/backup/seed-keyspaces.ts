@@ -54,8 +54,8 @@ export function withNewPlacements(rows: readonly Row[], { header, clusterId, nod
 }
 
 /**
- * Builds the row that records the new cluster's nodes as holding all replicas of the quorum keyspaces. The row in the
- * backup names the old cluster's members, and would make reads wait for them.
+ * Builds the row that lists the members that hold the data of quorum keyspaces, naming the new cluster's nodes. It
+ * replaces the backup's row, which would make reads wait for the old cluster's members.
  */
 export function stableMembers({ header, nodes }: RestoreTarget): RowChange {
   const value = userRowValue(versionFromNumber(header.index), utf8(ringName(nodes)), undefined)

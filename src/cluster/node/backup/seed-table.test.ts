@@ -29,7 +29,7 @@ test('a resumed table holds exactly the rows of the last attempt', { timeout: 60
     rmSync(directory, { recursive: true })
   })
   const table = tables.open(groupId(0), membership)
-  // More stale rows than one commit removes.
+  // Use more stale rows than one commit can remove (10,000), so that removing them takes two commits.
   const stale = Array.from({ length: 10_050 }, (_, i) => row(`b${10_000 + i}`))
   await new ResumingSeeder(table, position, () => {}).add([row('a'), ...stale, row('c'), row('d'), row('z')])
   expect(table.durablePosition.index).toBe(0)

@@ -11,8 +11,7 @@ import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
 
 /**
- * The envelopes buffered for one endpoint are sent immediately, before the end of the event-loop iteration, once they
- * reach this size.
+ * When an endpoint's outgoing buffer reaches this size, it is sent without waiting for the event-loop iteration to end.
  */
 const MESSAGE_BYTES_MAX = 1 << 20
 
@@ -26,15 +25,15 @@ interface Outbox {
 }
 
 /**
- * Sends envelopes. Batches all envelopes of an event-loop iteration for one endpoint into one message, and
- * tracks the requests that were forwarded to a leader.
+ * Sends a node's outgoing envelopes (requests, responses and Raft messages). Those for the same endpoint are batched
+ * into one network message per event-loop iteration. Also tracks the requests that were forwarded to a leader.
  */
 export class Router {
   readonly #runtime: Runtime
   readonly #open: OpenRequests
   readonly #clogged: (to: Endpoint) => void
   readonly #outboxes = new Map<Endpoint, Outbox>()
-  /** The outboxes of this iteration, in order of their first envelope. */
+  /** The outgoing buffers that were written to in this event-loop iteration, in the order of their first write. */
   #filled: Outbox[] = []
   readonly #forwarded = new Map<number, { readonly to: Endpoint; readonly open: OpenRequest }>()
   #lastForward: number
@@ -136,7 +135,7 @@ export class Router {
   #send(outbox: Outbox): void {
     if (outbox.writer.isEmpty) return
     const outcome = this.#runtime.network.send(outbox.to, outbox.writer.take())
-    // Drop the outbox that a late response created for a disconnected client.
+    // A response to a client that has already disconnected recreates the client's outbox. Drop it so it does not leak.
     if (outcome === 'unreachable' && outbox.to > NODE_ID_MAX) this.forget(outbox.to)
     if (outcome === 'full') this.#clogged(outbox.to)
     const { forwards } = outbox

@@ -11,8 +11,8 @@ import type { GroupDependencies } from './group-dependencies.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /**
- * The factor by which the interval between replica checksum comparisons is longer for a partition than for the system
- * group. Each comparison is a log entry, and a node may have hundreds of partitions.
+ * Partitions compare their replicas' checksums this many times less often than the system group does. Each comparison
+ * costs a log entry, and a node may have hundreds of partitions.
  */
 const COMPARED_LESS_OFTEN = 10
 
@@ -50,8 +50,8 @@ export function createGroup(
     id: options.nodeId,
     random: () => random.next(),
     alignsHeartbeats,
-    // A primary-replica keyspace has an appointed leader. Turn hedging off, so that entries go to all followers at
-    // once, because a write may ask for more acknowledgements than a quorum.
+    // In a primary-replica keyspace (the only kind with an appointed leader), a write may require more acknowledgements
+    // than a quorum. So send entries to all followers at once, instead of to a quorum first.
     ...(appointed && { appointed, hedgeIntervalMs: 0 }),
   }
   const config = { ...raftDefaults, ...batchingDefaults, ...options.raft, ...own }

@@ -5,8 +5,8 @@ const SLACK_BYTES = 256
 const SLAB_BYTES = 16 << 10
 
 /**
- * A shared buffer for copied commands. A partition receives few commands per message, and a buffer for each
- * message would cost more than the commands.
+ * A slab allocator: packs copies of many commands into one buffer. A partition receives only a few commands per
+ * message, so allocating a buffer per message would cost more than the commands themselves.
  */
 export class Slab {
   #buffer: ArrayBuffer
@@ -30,9 +30,9 @@ export class Slab {
 }
 
 /**
- * Prepares commands for long retention by the log and the change feed. Commands are views of network messages
- * or log segments, and keep those in memory. If a buffer mostly holds other data (reads, heartbeats, zeros),
- * the commands are copied out, so they retain little more than twice their size.
+ * Copies commands out of buffers that mostly hold other data. Commands arrive as views of network messages or log
+ * segments. The log and the change feed keep commands for a long time, which would keep those whole buffers in memory.
+ * After this call, the commands retain at most about twice their own size.
  *
  * Commands from the same buffer are expected to be adjacent in the list.
  */

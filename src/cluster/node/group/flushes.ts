@@ -133,8 +133,8 @@ export class Flushes implements BudgetConsumer {
   }
 
   /**
-   * The maximum bytes of log to retain for the change feed. A partition's limit includes the size of the feed itself,
-   * because the node's memory budget already accounts for those bytes.
+   * The maximum bytes of Raft log to retain for the change feed. A partition may retain the feed's own size in addition
+   * to its log allowance, because the node's memory budget already counts the feed.
    */
   get #feedLogBytesMax(): number {
     const { budget, storage } = this.#dependencies

@@ -34,8 +34,8 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly history: number
   readonly observer: GroupObserver
   /**
-   * Called in a group whose leader is appointed, when this replica could win an election and needs to be assigned a
-   * term; see `RaftConfig.appointed`.
+   * Called when this replica could win an election and needs a term to be assigned to it. Used only by primary-replica
+   * keyspaces, whose replicas do not choose their own terms; see `RaftConfig.appointed`.
    */
   readonly wantsTerm?: () => void
 }

@@ -130,7 +130,7 @@ export class Group {
     })
   }
 
-  /** The last log index at which this replica's checksum matched, and whether replicas differ with no majority. */
+  /** The latest result of the periodic check that compares the checksums of this group's replicas. */
   get comparison(): Pick<ConsistencyChecker, 'comparedIndex' | 'isUndecided'> {
     return this.#housekeeping.comparison
   }
@@ -175,8 +175,8 @@ export class Group {
   }
 
   /**
-   * Frees the storage of a replica that has left its group. One call removes its rows; a later call, once that is
-   * durable, discards its log.
+   * Frees the storage of a replica that has left its group. Call it repeatedly: the first call removes the rows, and
+   * once that removal is durable, the next call discards the log.
    */
   empty(): void {
     const { index, membership } = this.table.durablePosition
@@ -461,7 +461,7 @@ export class Group {
       this.#dependencies.observer.changed?.(this.id, index, changes)
   }
 
-  /** Applies a command. An unreadable row stops the node, because continuing would silently lose this entry. */
+  /** Applies a command. If a row cannot be read, the node stops, because continuing would silently skip the command. */
   #applyCommand(data: Uint8Array, position: TablePosition): CommandResult {
     try {
       return this.stateMachine.apply(data, position)

@@ -20,7 +20,7 @@ export class LeaderCommands {
   readonly #wake: () => void
   #pending: Uint8Array[] = []
 
-  /** `wake` schedules an event-loop iteration of the group, in which the collected commands are proposed. */
+  /** `wake` schedules a call of `Group.runIteration`, which proposes the collected commands. */
   constructor(protocolVersion: () => number, wake: () => void) {
     this.#protocolVersion = protocolVersion
     this.#wake = wake

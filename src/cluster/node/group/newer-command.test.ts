@@ -15,8 +15,8 @@ test('a node that finds a command of a newer version in its log stops, and stops
   const simulated = cluster.nodes[0]!
   world.runUntil(() => simulated.node?.status.state === 'leader', { withinMs: 10_000 })
 
-  // Simulates an entry from a newer leader. This version refuses to propose an unknown command, so the bytes
-  // are changed afterwards.
+  // Simulate a log entry written by a newer release. This release refuses to propose an unknown command, so submit a
+  // valid one, and modify its bytes after it has passed validation.
   const command = encodeCommand({
     kind: 'commit',
     logTimeMs: 0,

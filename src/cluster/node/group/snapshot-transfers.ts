@@ -35,7 +35,10 @@ export class SnapshotTransfers {
   /** Called when a snapshot cannot be stored because the disk has failed. */
   readonly #failed: (error: Error) => never
   readonly #outgoing = new Map<NodeId, TableSnapshot>()
-  /** The followers whose snapshot waits for a flush. Only the latest request of each counts. */
+  /**
+   * The followers that are waiting for a flush before their snapshot can be opened. The value identifies the follower's
+   * latest request, so that earlier requests are ignored.
+   */
   readonly #opening = new Map<NodeId, object>()
   #incoming: { readonly meta: SnapshotMeta; readonly receiver: SnapshotReceiver } | undefined
 

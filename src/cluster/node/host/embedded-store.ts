@@ -30,8 +30,7 @@ class LocalTransport implements Transport {
   }
 
   watch(request: WatchRequest, received: WatchReceiver, ended: (reason: ErrorResponse) => void): OpenWatch {
-    // These errors end the watch instead of being retried, because an in-process client has no other node to fail over
-    // to.
+    // Whether an error ends the watch instead of being retried. An in-process client has no other node to fail over to.
     const isFinal = ({ code }: ErrorResponse): boolean => code === 'closed' || code === 'not-leader'
     return this.#node.watch(
       request,

@@ -2,7 +2,7 @@ import type { GroupId } from '../../../foundation/ids.ts'
 import type { Group } from '../group/group.ts'
 import type { IterationScheduler } from './iteration-scheduler.ts'
 
-/** The groups hosted on a node. Each iteration runs only those with pending work, so idle groups cost nothing. */
+/** The Raft groups hosted on a node. Only groups with pending work are run, so idle groups cost no CPU time. */
 export class HostedGroups {
   readonly #scheduler: IterationScheduler
   readonly #groups = new Map<GroupId, Group>()

@@ -42,8 +42,9 @@ export interface HousekeepingDependencies {
 }
 
 /**
- * How long a node waits for the leader's verdict on its checksum, in addition to the interval between comparisons. If
- * the checksums differ without a majority, the verdict comes only when the next comparison's first report arrives.
+ * A node waits for the leader's verdict on its replica checksum for one comparison interval plus this margin. The wait
+ * must exceed the interval, because if no checksum has a majority, the leader may respond only when the next comparison
+ * starts.
  */
 const NEXT_REPORT_MS_MAX = 30_000
 

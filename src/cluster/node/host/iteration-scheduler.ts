@@ -1,8 +1,9 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 /**
- * Schedules a node's iterations: all pending input is handled first, and then the resulting work is done once. This
- * batches a burst of requests into one proposal, one log write and one message per peer.
+ * Schedules the iterations of a node's work loop. An iteration runs after all pending input has been handled, and does
+ * the resulting work in one pass. A burst of requests thus becomes one proposal, one log write and one message per
+ * peer.
  */
 export class IterationScheduler {
   readonly #runtime: Runtime
@@ -11,8 +12,8 @@ export class IterationScheduler {
   #isQuiet = (): boolean => false
   #isDue = false
   /**
-   * True while the deferred work at the end of an iteration runs. Deferred work requests another iteration when it is
-   * one step of a long task, so sockets and timers must get to run before that next iteration.
+   * True while the deferred callbacks run at the end of an iteration. If one of them requests another iteration,
+   * sockets and timers get to run first, so that a long task done in steps cannot starve them.
    */
   #isEnding = false
   readonly #run = (): void => this.#take()
@@ -21,7 +22,10 @@ export class IterationScheduler {
     this.#runtime = runtime
   }
 
-  /** Sets the work of each iteration, and a check for whether the load is so low that there is nothing to batch. */
+  /**
+   * Sets the function that each iteration runs. `isQuiet` returns true if the load is too low for batching to help, in
+   * which case the iteration starts sooner.
+   */
   onIteration(runIteration: () => void, isQuiet: () => boolean): void {
     this.#runIteration = runIteration
     this.#isQuiet = isQuiet

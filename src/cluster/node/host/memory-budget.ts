@@ -1,8 +1,6 @@
 import type { StorageOptions } from './node-options.ts'
 
-/**
- * All partitions of a node together may use this multiple of the memory and log limits that apply to the system group.
- */
+/** The combined memory and log limits of all partitions on a node, as a multiple of the system group's limits. */
 const SHARES = 2
 /** Maximum concurrent flushes. Others wait, because flushes share the disk with the log's syncs. */
 const FLUSHES_MAX = 2
@@ -12,10 +10,13 @@ const FLUSHES_MAX = 2
  */
 const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
-/** The fractional parts of this number's multiples are evenly spread, however many of them are taken. */
+/**
+ * Used to stagger the partitions' flushes: the fractional parts of the golden ratio's multiples are spread evenly
+ * between 0 and 1.
+ */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
-/** What the node's memory budget needs from a partition to measure it and make it free memory. */
+/** The interface through which the node's memory budget measures a partition's memory use and makes it free memory. */
 export interface BudgetConsumer {
   readonly isFlushing: boolean
   readonly unflushedBytes: number

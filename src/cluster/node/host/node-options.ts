@@ -41,7 +41,7 @@ export interface NodeOptions {
 export interface CallerSource {
   /** Identifies the user of a connection. Undefined for a cluster member, and for a client with full access. */
   callerOf(from: Endpoint): Caller | undefined
-  /** Sets the handler for each new restricted client. */
+  /** Sets the handler that is called when a client with restricted permissions connects. */
   onCaller(arrived: (from: Endpoint, caller: Caller) => void): void
 }
 
@@ -53,16 +53,18 @@ export interface Member {
 }
 
 export interface StorageOptions {
-  /** The bounds of the replicated state. They must be equal on all nodes of a cluster, so only tests set them. */
+  /** Size limits of the replicated state machine. They must be the same on all nodes, so only tests override them. */
   readonly stateMachine?: StateMachineBounds
   /** Committed bytes that accumulate in memory before they are flushed to the table. */
   readonly flushBytesMax: number
   /**
-   * The size of applied, unflushed log that also triggers a flush. Overwriting the same rows takes no extra memory, but
-   * grows the log.
+   * A flush is also triggered when this many bytes of log have been applied since the last one. Otherwise, overwriting
+   * the same rows repeatedly would grow the log without ever reaching `flushBytesMax`.
    */
   readonly flushLogBytesMax: number
-  /** The maximum time from a change to its flush. It is long, because flushes delay the log's syncs. */
+  /**
+   * The maximum time until a change is flushed to the table. The default is long, because flushes slow down log syncs.
+   */
   readonly flushIntervalMs: number
   /**
    * The bytes of already flushed log that are retained, so that a briefly absent follower can catch up without a
@@ -80,7 +82,9 @@ export interface StorageOptions {
   readonly forgetAfterMs: number
 }
 
-/** How a leader batches under load: see `RaftConfig.hedgeIntervalMs` and `Linger`. */
+/**
+ * Default settings for how a busy leader batches commands and messages; see `RaftConfig.hedgeIntervalMs` and `Linger`.
+ */
 export const batchingDefaults = { hedgeIntervalMs: 5, lingerMs: 2 } as const
 
 export const storageDefaults: StorageOptions = {

@@ -48,7 +48,8 @@ export async function openDirectory(
 }
 
 /**
- * Each directory has its own cluster ID, so that a cursor from a deleted directory is not valid for its replacement.
+ * Builds the cluster ID of a single-process store from a unique string. Uniqueness ensures that if the data directory
+ * is deleted and recreated, watch cursors from the old one are rejected.
  */
 export const embeddedClusterId = (neverUsed: string): string => `${EMBEDDED}-${neverUsed}`
 

@@ -4,7 +4,7 @@
 export interface NodeStatus {
   readonly node_id: number
   readonly cluster_id: string
-  /** A pre-candidate counts as a follower. */
+  /** The node's Raft role. A node in the pre-vote phase is reported as a follower. */
   readonly state: 'leader' | 'candidate' | 'follower'
   readonly term: number
   readonly cluster_size: number
@@ -24,7 +24,7 @@ export interface NodeStatus {
   readonly version: string
   /** The last log index at which this node's rows were verified to match the others'; 0 if none yet. */
   readonly compared_index: number
-  /** Members hold different rows, and no majority agrees on which are right. */
+  /** True if the members' replicas have diverged and no majority agrees on which rows are right. */
   readonly copies_differ: boolean
   /** The protocol version in use. It is raised once every member supports a higher one. */
   readonly protocol_version: number
@@ -38,7 +38,7 @@ export interface NodeStatus {
 
 export interface KeyspaceStatus {
   readonly name: string
-  /** Nodes that really store each key. Fewer than the keyspace's `copies` if the cluster is too small. */
+  /** The actual number of replicas per key. It is below the configured `copies` if the cluster has too few nodes. */
   readonly replicas: number
   /**
    * A warning that says which guarantee holds instead of the configured one; null if the keyspace has all its replicas.

@@ -41,9 +41,9 @@ export class AddressBook {
   }
 
   /**
-   * The reason for this node to stop, if the cluster has removed it. A node that learns of its removal while running
-   * keeps going until another member refuses its connection, because the others may need its vote to learn of the
-   * removal themselves.
+   * A message saying that the cluster has removed this node, or undefined if it has not. A running node does not stop
+   * as soon as it learns of its removal, because the other members may still need its vote to complete the removal. It
+   * stops when a member refuses its connection.
    */
   get removal(): string | undefined {
     const { members, self } = this.#dependencies

@@ -34,8 +34,8 @@ import { ReplicaMap } from './replica-map.ts'
 const RESPONSE_MS_MAX = 1_000
 const RETRY_INTERVAL_MS = 300
 /**
- * The `retryAfterMs` of a refused removal that only an operator can unblock. It exceeds a call's timeout, so the client
- * reports the refusal at once instead of retrying.
+ * The `retryAfterMs` value used when a member cannot be removed until an operator intervenes. It is longer than the
+ * client's remaining timeout, so the client reports the error at once instead of retrying.
  */
 const OPERATOR_NEEDED_MS = 60_000
 /**
@@ -118,8 +118,8 @@ export class DataHandover {
       return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
-        // Without --force, accept data loss only if the node is dead and never started handing over its data. If the
-        // node stopped during a handover, the operator expected a removal without loss.
+        // Without --force, accept data loss only if the node is dead and never started handing over its data. If it
+        // died during a handover, refuse: the operator asked for the removal expecting that nothing would be lost.
         const isExpected = progress.isDead && !this.#leavingMembers.leaving.includes(node)
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
@@ -179,7 +179,8 @@ export class DataHandover {
       reply(json<Drain>({ moving, kept, weakened }))
     }
     const { protocolVersion } = this.#dependencies.system.stateMachine
-    // Members with an older protocol version would not understand the request for their handover progress.
+    // Skip the handover if no keyspace needs one and the cluster uses an older protocol version, because its members
+    // would not understand a request for their handover progress.
     if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return respond([])
     this.#step(node, reply, (progress) => {
       if (progress.state !== 'blocked') return respond(progress.state === 'moving' ? progress.keyspaces : [])
@@ -221,9 +222,9 @@ export class DataHandover {
         const blocked = this.#obstacle(node, survey)
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
-          // Wait while replicas are still moving, so that the consistent hashing ring changes one step at a time. A
-          // node that restarts remembers only two rings: the last one whose replicas were complete, and the current
-          // one.
+          // Wait until replicas have finished moving before changing the consistent hashing ring again. A restarted
+          // node knows only the last stable ring and the current one, so it could not find data placed by a ring in
+          // between.
           if (leaderless.length > 0 && areReplicasMoving()) return done({ state: 'moving', keyspaces })
           return this.#write({ leaving: [...leaving, node] }, fail, () =>
             keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),

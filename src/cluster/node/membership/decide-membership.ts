@@ -32,7 +32,7 @@ export interface LeaderView {
 export type Decision =
   | { readonly kind: 'respond'; readonly response: Response }
   | { readonly kind: 'propose'; readonly change: MembershipChange }
-  /** This leader is to be removed, so it transfers leadership first, and the caller retries at the new leader. */
+  /** The node to be removed is this leader. It transfers leadership first, and the caller retries at the new leader. */
   | { readonly kind: 'hand-over'; readonly to: NodeId; readonly response: Response }
 
 /**
@@ -178,9 +178,9 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
 }
 
 /**
- * Orders candidates to take over leadership, the best first. A member that led recently may have stepped down because
- * it is to be removed as well. Two such members would pass leadership back and forth, so the voter that has not led for
- * the longest time is preferred.
+ * Orders the candidates to take over leadership, the best first. Among voters that are not far behind, it prefers the
+ * one that led least recently. A recent leader may have stepped down because it is also being removed, and two such
+ * members would otherwise pass leadership back and forth.
  */
 const compareSuccessors = (a: NodeId, b: NodeId, view: LeaderView): number =>
   Number(view.isFarBehind(a)) - Number(view.isFarBehind(b)) ||

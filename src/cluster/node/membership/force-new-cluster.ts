@@ -37,7 +37,7 @@ export interface DirectoryReport {
   /** The last log index that the node knew to be committed. */
   readonly commitIndex: LogIndex
   readonly membership: Membership
-  /** Every keyspace that is not stored in the main log. */
+  /** The keyspaces stored outside the system group (Raft group 0): partitioned, primary-replica and leaderless ones. */
   readonly keyspaces: readonly KeyspaceInventory[]
   /** The keyspaces that are known to lack data after a recovery from this node. */
   readonly incompleteKeyspaces: readonly IncompleteKeyspace[]
@@ -70,17 +70,17 @@ export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryRepor
 }
 
 /**
- * Makes a stopped node, whose cluster has permanently lost its majority, the only voter of a new cluster. This is an
- * explicit operator action.
+ * Disaster recovery after a cluster has permanently lost its majority: makes one stopped node the only voter of a new
+ * cluster. It runs only at an operator's request.
  *
- * All entries in its log count as committed, even those that no majority had; whatever it had not received is lost. The
- * cluster gets a new ID, so that returning members of the old one are refused and cannot lead beside it; their node IDs
- * cannot be reused. The new log starts far past the old one, because versions and fencing tokens are log indexes, and
- * those of lost writes must not be issued again.
+ * Every entry in the node's log counts as committed, even if no majority had it. Writes that the node never received
+ * are lost. The cluster gets a new ID, so that old members are refused if they return. Their node IDs cannot be reused.
+ * The new log starts at a much higher index, because versions and fencing tokens are log indexes and must never be
+ * issued twice.
  *
- * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a
- * node that cannot lead, and repeating the recovery completes it. A crash after that leaves a log behind its table
- * (`restore.ts`, @D), and the node starts normally.
+ * For crash safety, the node's identity is written first and the system group last. After a crash before the system
+ * group's table is flushed, the node cannot become leader, and the recovery must be repeated. After a later crash, the
+ * node starts normally (case @D in `restore.ts`).
  */
 export function forceNewCluster(options: ForceNewClusterOptions, done: Done<DirectoryReport>): void {
   openStopped(options, (error, opened) => {
@@ -102,8 +102,8 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       nodeId: self,
       formerClusterIds: [...(identity.formerClusterIds ?? []), identity.clusterId],
     }
-    // Write the identity in the newest directory format, which older releases refuse: the rows may be of the newest
-    // protocol version, and the new cluster uses that version as soon as it starts.
+    // Write the identity in the newest directory format, so that older releases refuse to open the directory. The
+    // recovered rows may need the newest protocol version, which the new cluster uses as soon as it starts.
     const identityBytes = encodeIdentity(renamed, IDENTITY_FORMAT_MAX)
     writeIdentity(options.runtime.disk, identityBytes, (identityError) => {
       if (identityError !== undefined) return fail(identityError)
@@ -112,8 +112,8 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       const next = (): void => {
         const group = left.shift()
         if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
-        // Restart every group's log beyond the system group's last index. That index includes the jumps made by earlier
-        // recoveries, which an empty replica's own log does not reflect.
+        // Restart every group's log above the system group's last index too. Earlier recoveries made all log indexes
+        // jump ahead, and a group for which this node has no data would otherwise reuse old indexes.
         group.becomeOnlyVoter(recovered.log, self, system.content.lastIndex, next)
       }
       next()
@@ -144,8 +144,8 @@ function updateMap(
   system.put(drainedKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
-    // Store the record of lost data under epoch 0, which no primary ever has, so that it cannot overwrite the record of
-    // a failover.
+    // Records of lost writes are keyed by the primary's epoch. Use epoch 0, which no primary ever has, so that this
+    // record cannot overwrite one from a failover.
     system.put(lostKey(name, 0, self), JSON.stringify(lost))
   }
 }

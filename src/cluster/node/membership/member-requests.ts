@@ -15,11 +15,11 @@ import type { Versions } from './upgrade/request-versions.ts'
 
 /** How long a membership request waits for the previous membership change to finish before it is rejected. */
 const WAIT_MS_MAX = 500
-/** A learner that is this close to the leader's log may become a voter without delaying commits. */
-const LAG_ENTRIES_MAX = 1_000
 /**
- * A learner may also become a voter if it has every entry that the leader had this long ago, whatever the write rate.
+ * A learner can be promoted if it lags the leader by at most this many log entries, so that it will not delay commits.
  */
+const LAG_ENTRIES_MAX = 1_000
+/** A learner can also be promoted if it lags the leader by at most this much time, however many entries that is. */
 const LAG_MS_MAX = 1_000
 
 export interface MemberRequestDependencies {
@@ -31,7 +31,10 @@ export interface MemberRequestDependencies {
   readonly addressOf: (node: NodeId) => string
   /** Whether replicas of leaderless keyspaces are still moving after the last change. */
   readonly areReplicasMoving: () => boolean
-  /** Requests a member's versions. `reply` is called once, with undefined if the member does not respond. */
+  /**
+   * Asks a member for its Dure release and protocol version. `reply` is called once, with undefined if there is no
+   * response.
+   */
   readonly requestVersions: (member: NodeId, reply: (versions: Versions | undefined) => void) => void
   /** Hands over the data of a member that is to be removed. Replies once, with an error unless the member may go now. */
   readonly askToLeave: (request: MemberRequest, reply: (refused?: ErrorResponse) => void) => void
@@ -89,7 +92,7 @@ export class MemberRequests {
         this.#finish(open, response)
         this.#dependencies.wake()
       }
-      // A removal that would be refused anyway must not start to move data.
+      // Validate the removal first, so that no data is moved for a removal that would be refused anyway.
       const decision = decideMembership(request, { ...this.#view(undefined), areReplicasMoving: false })
       if (decision.kind !== 'respond') {
         return askToLeave(request, (refused) => (refused === undefined ? decideSoon() : finish(refused)))
@@ -102,7 +105,8 @@ export class MemberRequests {
   }
 
   /**
-   * Proposes a change without the checks of `decideMembership`, for internal callers. It is answered like any other.
+   * Proposes a membership change for an internal caller, skipping the checks of `decideMembership`. The request is
+   * answered when the change takes effect.
    */
   propose(change: MembershipChange, open: OpenRequest): void {
     const token = --this.#lastToken
@@ -111,8 +115,8 @@ export class MemberRequests {
   }
 
   /**
-   * Decides as many waiting membership requests as possible. It is called once per event-loop iteration of the group,
-   * because it feeds events to the Raft core.
+   * Handles the queued membership requests in order, stopping while a membership change is in progress. Only
+   * `Group.runIteration` should call this: it proposes changes to the Raft core, which is not reentrant.
    */
   runIteration(): void {
     while (this.#waiting.length > 0) {
@@ -187,9 +191,9 @@ export class MemberRequests {
   }
 
   /**
-   * Flushes the new membership to disk, and only then responds to the request. A removed node may be destroyed as soon
-   * as the caller has the response. The commit index reaches the disk lazily, so without the flush, a leader that
-   * crashed then would restart with the old membership, and could need that node's vote.
+   * Responds to a membership request. After a successful removal, it first flushes the new membership to disk, because
+   * the operator may destroy the removed node as soon as the response arrives. The commit index is persisted lazily, so
+   * without the flush, a crashed leader could restart with the old membership and need the destroyed node's vote.
    */
   #finish(open: OpenRequest, response: Response): void {
     const { runtime, flush, wake } = this.#dependencies
@@ -239,8 +243,8 @@ export class MemberRequests {
     const followers = new Map(raft.progress.map((progress) => [progress.id, progress]))
     const wasHeard = (node: NodeId): boolean =>
       nowMs - (followers.get(node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY) < electionTimeoutMs
-    // A node is reachable only if it was heard from recently and is connected. A node that just crashed meets only the
-    // first condition, and a paused one only the second.
+    // Require both a recent message and an open connection. A node that has just crashed was still heard from recently,
+    // and a paused node is still connected.
     const isReachable = (node: NodeId): boolean =>
       node === raft.id || (wasHeard(node) && runtime.network.isReachable(endpoint(node)))
     return {
@@ -273,8 +277,8 @@ export class MemberRequests {
   }
 
   /**
-   * Whether a learner has caught up with where the leader's log ended at the last sample, taken less than a second ago.
-   * If there is no such sample, it takes one and returns false.
+   * Whether a learner is less than a second behind the leader. It compares the learner's match index with a sample of
+   * the leader's last index from the past second. If there is no such sample, it takes one and returns false.
    */
   #isInTime(node: NodeId, matchIndex: number): boolean {
     const nowMs = this.#nowMs()

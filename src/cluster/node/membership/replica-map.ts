@@ -13,10 +13,7 @@ import type { Group } from '../group/group.ts'
 import type { KeyspaceStatus } from '../host/status.ts'
 import { staying } from '../state-machine/leaving-members.ts'
 
-/**
- * Answers where the replicas of leaderless and primary-replica keyspaces are, according to this node's copy of the
- * system group's rows.
- */
+/** Locates the replicas of leaderless and primary-replica keyspaces, using this node's view of the cluster metadata. */
 export class ReplicaMap {
   readonly #system: Group
 

@@ -13,11 +13,10 @@ export interface Numbering {
 }
 
 /**
- * Assigns each append of a commit the next numbers of its sequence. Returns undefined if a sequence is
- * exhausted.
+ * Assigns the next sequence numbers to each append in a commit. Returns undefined if a sequence is exhausted.
  *
- * A sequence is a row in a separate space, which user keys cannot reach and where nothing expires. It
- * therefore only increases, and is part of every snapshot and backup.
+ * Each sequence's counter is a table row, so it is included in snapshots and backups. Users cannot write that row and
+ * it never expires, so the counter only increases.
  */
 export function numberAppends(table: Table, operations: readonly CommandOperation[]): Numbering | undefined {
   const sequences: { readonly key: Uint8Array; last: number }[] = []

@@ -183,7 +183,7 @@ describe('the feed refers to the log', () => {
     machine.flush(0)
     expect(machine.logLength).toBe(0)
     const told = machine.changes()
-    // Like a node that installed the snapshot: it has the table and no log.
+    // Restart with the table but no log, like a node that has just installed a snapshot.
     machine.crash()
     expect(machine.changes()).toEqual(told)
     write(machine, 40)

@@ -35,18 +35,18 @@ const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 /** The approximate overhead of a log entry besides its data, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
 /**
- * The fraction of its log retention limit that the change feed shrinks to after exceeding that limit. The feed releases
- * Raft log entries by copying the older ones into the table.
+ * When the change feed retains more Raft log than its limit allows, it copies its older entries into the table until
+ * the retained log is down to this fraction of the limit.
  */
 const HELD_AFTER_SPILL = 1 / 4
 
 const startKey = new Uint8Array([space.changeStart])
 
 /**
- * The recent changes by log entry, which watches read. Part of the replicated state.
+ * The recent changes that watches read, grouped by log entry. The feed is part of the replicated state.
  *
- * The log holds the same commands, so the feed stores only references to log entries, in memory and in the
- * table, and the log is retained as far back as they reach (`writeDirty`). Entries are decoded on demand.
+ * To avoid storing each command twice, the feed keeps only references to Raft log entries, both in memory and on disk.
+ * The log is therefore retained back to the oldest referenced entry (see `writeDirty`). Entries are decoded on demand.
  */
 export class ChangeFeed {
   readonly #bounds: FeedBounds
@@ -70,7 +70,7 @@ export class ChangeFeed {
     return this.#compactedIndex
   }
 
-  /** The newest entry with changes; `compactedIndex` when there is none. */
+  /** The log index of the newest entry that changed a key, or `compactedIndex` if the feed is empty. */
   get lastIndex(): LogIndex {
     return this.#lastIndex
   }
@@ -115,8 +115,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Adds one log entry to the feed. `commit` is the encoded command, which is retained without copying. `extra` holds
-   * the effects that the command does not show (see `encodeExtra`).
+   * Adds one log entry to the feed. `commit` is the encoded command, which is retained without copying. `extra` encodes
+   * the effects that cannot be derived from the command, such as expired keys (see `encodeExtra`).
    */
   append(index: LogIndex, extra: Uint8Array, commit: Uint8Array | undefined, changes: RowChange[]): void {
     const sizeBytes = entrySizeBytes(extra, commit)
@@ -239,7 +239,7 @@ export class ChangeFeed {
 
   #dropOldest(changes: RowChange[]): void {
     let head = this.#blocks[0]!
-    // The last block is kept for new entries even after all its entries are dropped.
+    // The first block can already be used up, because an emptied block is kept as long as it is the only one.
     if (this.#head === head.count) head = this.#dropBlock(changes)
     this.#compactedIndex = logIndex(head.indexAt(this.#head))
     this.#entryCount--

@@ -7,9 +7,8 @@ import type { ClaimCommand, SelectedCount } from '../../wire/command/command.ts'
 import { rowContent, userRowKey, userSpaceEnd } from './row.ts'
 
 /**
- * A claim (an operation that selects rows and moves them to new keys) stops after skipping this many rows or bytes,
- * which bounds the work of one log entry. Like the claim limits of the key-value port, these numbers affect the
- * replicated result, so changing one requires a new protocol version.
+ * A claim (an atomic select-and-move of rows) stops after skipping this many rows or bytes, which bounds the work of
+ * one log entry. All replicas must use the same limits, so changing one requires a new protocol version.
  */
 export const SKIPPED_ROWS_MAX = 4_096
 const SKIPPED_BYTES_MAX = 8 << 20

@@ -12,9 +12,8 @@ import { overlap, type TrackedKeyspaces } from './tracked-keyspaces.ts'
 import type { Work } from './work.ts'
 
 /**
- * The prefixes of rows that configure the cluster or belong to its protocols, which claims must not touch.
- * Authorization and the audit log examine the key and value of each write to them, and a claim command contains
- * neither.
+ * The key prefixes of cluster configuration and protocol rows, which a claim (an atomic select-and-move of rows) must
+ * not touch. Writes to these rows are authorized and audited by key and value, but a claim names only key ranges.
  */
 const RESERVED_PREFIXES: readonly Uint8Array[] = [
   ...['+user', '+first-user', '+audit', '+keyspace', '+partitions', '+primary', '+copies'],
@@ -110,8 +109,8 @@ function refusalOfClaim(
 ): string | undefined {
   const isOrdinary = (prefix: Uint8Array): boolean => {
     if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
-    // Refuse claims in keyspaces with secondary indexes. Only commits write the change marks that flag rows for
-    // reindexing, and a claim would bypass them.
+    // Refuse claims in keyspaces with secondary indexes. Unlike a commit, a claim does not flag the rows that it
+    // changes for reindexing, so the indexes would become stale.
     if (tracked?.overlaps(prefix)) return false
     const range = prefixRange(prefix)
     return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined

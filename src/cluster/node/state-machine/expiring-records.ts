@@ -4,7 +4,7 @@ import { numberAt, putNumber, systemRowKey } from './row.ts'
 
 /** How long an idempotency record is kept, measured in log time (the replicated clock that log entries advance). */
 export const IDEMPOTENCY_RETENTION_MS = 60 * 60_000
-/** Expired records removed per new record. It is more than one, so that the backlog shrinks. */
+/** The maximum number of expired records removed when a record is added. It exceeds 1, so that any backlog shrinks. */
 const REMOVED_AT_ONCE_MAX = 4
 const TIME_BYTES = 8
 

@@ -5,15 +5,15 @@ import { numberAt, space, systemRowKey } from './row.ts'
 const end = new Uint8Array([space.expiry + 1])
 
 /**
- * An index of the keys with a TTL, stored as rows ordered by expiry time. Every key may have one, so only the
- * position of the first row is kept in memory.
+ * An index of the keys that have a TTL, stored as table rows in order of expiry time. The index can be as large as the
+ * data, so only the position of its first row is kept in memory.
  */
 export class ExpiryIndex {
   readonly #table: Table
   /**
-   * The index key at which expiry scans start; no live index row precedes it. It is a row key rather than a time
-   * because removed rows stay as tombstones until a flush. Starting at a time would rescan the tombstones of all
-   * removed keys with that same expiry time.
+   * The index key at which expiry scans start; no live index row precedes it. Removed rows remain as tombstones until
+   * the next flush, and starting here skips them. A timestamp would not be precise enough, because many keys can have
+   * the same expiry time.
    */
   #from = rowAt(0)
   /** A lower bound on the expiry time of all keys; `Infinity` if no key has a TTL. */
@@ -40,8 +40,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Finds the earliest expiry in the table. It scans now rather than on first use: a scan after new writes would make
-   * the table sort its in-memory rows, which is otherwise unnecessary.
+   * Finds the earliest expiry time in the table. This is done eagerly, because a scan is more expensive after writes
+   * have arrived: the table must then sort its in-memory rows first.
    */
   load(): void {
     this.#beginAt(rowAt(0))

@@ -131,8 +131,8 @@ export class Expiry {
   }
 
   /**
-   * Ends a lease of the system group in this partition, and removes its keys. Keys that a cross-partition transaction
-   * has locked or is about to write are kept, and the result is then `key-held`.
+   * Marks a lease as ended in this partition, and removes the partition's keys that are attached to it. If a
+   * cross-partition transaction has locked one of them, that key is kept and the result is `key-held`.
    */
   #endShared(shared: SharedLeases, lease: LeaseId, { index, changes, removed }: Removal): CommandResult {
     shared.end(lease, index, changes)
@@ -157,8 +157,8 @@ export class Expiry {
   }
 
   /**
-   * Removes keys that expired while a cross-partition transaction had them locked, when this commit releases the lock
-   * (deletes the intent). Keys that the commit writes are kept.
+   * A key cannot expire while a cross-partition transaction has it locked. When a commit releases such a lock, this
+   * removes the key if it is overdue, unless the same commit writes it.
    */
   removeFreed(operations: readonly RowOperation[], logTimeMs: number, { changes, removed }: Removal): void {
     if (this.shared === undefined) return
@@ -172,8 +172,8 @@ export class Expiry {
   }
 
   /**
-   * The lease of a transaction's provisional write (intent) on this key, if any. The put that commits the write
-   * inherits it.
+   * Returns the lease of the pending transactional write (intent) on this key, if any. When the transaction commits,
+   * the new value is attached to that lease.
    */
   intended(key: Uint8Array): Attachment | undefined {
     return this.shared && this.#held?.has(key) ? this.#attachmentAt(intentKey(key)) : undefined

@@ -13,15 +13,15 @@ import {
 import { viewOf } from './row.ts'
 
 /**
- * The first byte of a stored feed block that holds references to Raft log entries. A block that holds the entries in
- * full starts with 0 instead: it begins with a 32-bit entry size, and every entry is smaller than 16 MiB.
+ * The first byte of a stored feed block that holds references to Raft log entries. A block with full entries always
+ * starts with 0, because its first field is a 32-bit entry size and entries are smaller than 16 MiB.
  */
 const REFERENCES = 0xff
 const ENTRY_BYTES_MAX = 0xff_ffff
 
 /**
- * The item kinds in a stored feed block that refers to the Raft log. `RUN` stands for consecutive entries that their
- * commands fully describe. The other kinds stand for one entry with extra data, such as expired keys.
+ * The item types in a feed block that is stored as references to the Raft log. `RUN` is a run of consecutive entries
+ * that need only their commands. The other types are a single entry with extra data, such as expired keys.
  */
 const RUN = 0
 const EXTRA_ALONE = 1
@@ -31,8 +31,9 @@ const EXTRA_AND_COMMAND = 2
 export type CommandAt = (index: number) => Uint8Array | undefined
 
 /**
- * Consecutive feed entries, which are stored as one table row and dropped together. Nothing is copied: the
- * commands stay in the buffers of the log entries, and the block keeps only numbers for each, not an object.
+ * A block of consecutive change feed entries, which are stored as one table row and dropped together. To save memory,
+ * the block neither copies commands nor creates an object per entry. It records each command's offset and length in the
+ * Raft log's own buffers.
  *
  * Its row has one of two forms:
  *
@@ -63,8 +64,8 @@ export class FeedBlock {
   /** The number of entries in the block's stored row; 0 if it has no row. */
   storedCount = 0
   /**
-   * Whether the block takes no more entries, and is stored with its entries in full instead of references to the Raft
-   * log. The stored row may be rewritten only at the next flush.
+   * Whether the block is closed to new entries and stores its entries in full, not as references to the Raft log. After
+   * this is set, the table keeps the old form until the next flush.
    */
   isWhole = false
 

@@ -24,14 +24,14 @@ export interface EntryChanges {
 export const ENTRY_HEADER_BYTES = 14
 
 /**
- * Offset that lets one encoded list hold two kinds of operation index. A delete that found no row is stored as its
- * index. An operation that wrote a change mark (a flag for reindexing) is stored as its index plus this offset, which
- * exceeds the maximum number of operations in a commit.
+ * One encoded list holds the positions of two kinds of operation in a commit: deletes that found no row, and writes
+ * that flagged their key for reindexing. This offset is added to the second kind to tell them apart. It exceeds the
+ * maximum number of operations in a commit.
  */
 const MARKED = 1_024
 const noValue = new Uint8Array(0)
 
-/** The shared empty value for entries without extra data, which is most of them. */
+/** An empty array shared by all feed entries that have no extra data, which is the common case. */
 export const noExtra: Uint8Array = new Uint8Array(0)
 
 /** The size that an entry counts toward the feed's bounds. It must be the same on every replica. */

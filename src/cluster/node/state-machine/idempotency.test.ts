@@ -9,7 +9,7 @@ import { IdempotencyRecords } from './idempotency.ts'
 import { space, systemRowKey } from './row.ts'
 import { commit, Machine, put, remove } from './testing/machine.ts'
 
-/** A machine in which `a` has version 1. */
+/** Creates a state machine in which the key `a` exists at version 1. */
 function machineOf(protocolVersion: number): Machine {
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '0')] }))

@@ -47,14 +47,14 @@ export class Keyspaces implements OwnedKeyRange {
   readonly #settings = new Map<string, KeyspaceSettings>()
   readonly #splitRequests = new Map<string, SplitSettings>()
   readonly #maps = new Map<string, PartitionMap>()
-  /** The keys of each split keyspace, and the version of its map. */
+  /** The key range of each partitioned keyspace, with the version of its partition map. */
   readonly #splitRanges = new Map<string, VersionedRange>()
   /** The key range of each keyspace that has settings, with the version of those settings. */
   readonly #createdRanges = new Map<string, VersionedRange>()
   readonly #removals = new Map<string, PendingRemoval>()
   #reservedIds = 0
   #revision = 0
-  /** The last membership for which every member was recorded to have all its replicas of leaderless keyspaces. */
+  /** The last cluster membership for which the rebalancing of leaderless keyspaces completed. */
   #stableMembers: StableMembers | undefined
   #leavingMembers = noLeavingMembers
   /** Called when the members or the leaderless keyspaces change. */
@@ -237,8 +237,8 @@ export class Keyspaces implements OwnedKeyRange {
 export type PendingRemoval = RemovalRecord & { readonly version: Version }
 
 /**
- * The last membership in which every member had all its replicas of leaderless keyspaces: the member IDs as one string,
- * and the version of the row that records them.
+ * The last cluster membership for which the rebalancing of leaderless keyspaces completed. It holds the member IDs as
+ * one string, and the version of the row that records them.
  */
 export interface StableMembers {
   readonly names: string
@@ -254,8 +254,8 @@ export const stableMembersKey: Uint8Array = utf8('+copies\0members')
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7
 /**
- * The first protocol version in which keyspaces are partitioned. Older nodes support neither planned splits nor
- * transaction resolution.
+ * The first protocol version that supports partitioned keyspaces, including planned splits and the resolution of
+ * cross-partition transactions.
  */
 const SPLITS_VERSION = 8
 const none: ReadonlyMap<string, KeyspaceSettings> = new Map()

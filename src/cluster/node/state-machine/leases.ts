@@ -29,7 +29,7 @@ export class Leases {
     return this.#leases.size
   }
 
-  /** A cheap lower bound of the next expiry. */
+  /** A lower bound on the time of the next lease expiry. It is cheaper to compute than `nextExpiryMs`. */
   get earliestMs(): number {
     return this.#heap.earliestMs
   }
@@ -66,7 +66,7 @@ export class Leases {
     return lease === undefined || logTimeMs > lease.expiresAtMs ? undefined : lease
   }
 
-  /** The lease, also when it expired and waits for the removal of its keys. */
+  /** Returns the lease, even if it has expired and its keys are still being removed. */
   find(id: LeaseId): Lease | undefined {
     return this.#leases.get(id)
   }

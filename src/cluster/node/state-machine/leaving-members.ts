@@ -11,7 +11,7 @@ export interface LeavingMembers {
   readonly leaving: readonly NodeId[]
   /** The leaving nodes that were verified to hold nothing that the cluster needs. */
   readonly handedOver: readonly NodeId[]
-  /** For each recently removed node, oldest first: the keyspaces that lost data with it. */
+  /** The recently removed nodes, oldest first, each with the keyspaces that lost data because of its removal. */
   readonly removals: readonly { readonly node: NodeId; readonly lost: readonly KeyspaceLoss[] }[]
 }
 

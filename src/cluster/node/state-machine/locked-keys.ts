@@ -55,8 +55,8 @@ export class LockedKeys {
   }
 
   /**
-   * Refuses a commit that would lock a key with a TTL or lease for a cross-partition transaction. Used only below
-   * protocol version `SHARED_LEASES_VERSION`, where such a key could expire while it is locked.
+   * Refuses a cross-partition transaction's attempt to lock a key that has a TTL or lease. Used only below protocol
+   * version `SHARED_LEASES_VERSION`, where such a key could expire while it is locked.
    */
   refusalOfExpiring(command: CommitCommand): CommandResult | undefined {
     for (const { kind, key } of command.operations) {
@@ -70,8 +70,8 @@ export class LockedKeys {
   }
 
   /**
-   * Finds a key that the commit writes or compares and that another transaction has locked. A lock is ignored if the
-   * commit compares the version of the lock's row (the intent): such a commit knows of it, and may remove it.
+   * Finds a key that the commit writes or compares, and that another transaction has locked. A commit can bypass a lock
+   * by comparing the version of the lock's row (the intent), which is how locks are released.
    */
   #heldFrom({ comparisons, ranges = [], operations }: CommitCommand): Uint8Array | undefined {
     if (this.#held.size === 0) return undefined

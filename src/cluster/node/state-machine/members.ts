@@ -15,8 +15,8 @@ export interface MemberAddresses {
 
 export interface MemberRecord extends MemberAddresses {
   /**
-   * The entry that removed the member. Its id is never reused, because its Raft state may still exist on a
-   * disk.
+   * The log index at which the member was removed, or undefined for a current member. A removed member's ID is never
+   * reused, because its Raft state may still exist on a disk.
    */
   readonly removedAt: LogIndex | undefined
 }

@@ -49,7 +49,7 @@ export class PartitionKeyRange implements OwnedKeyRange {
   readonly #from: string
   readonly #to: string | undefined
 
-  /** `map` is any version of the partition map that gives this partition the key boundaries it was created with. */
+  /** `map` can be any version of the partition map in which this partition has its original key boundaries. */
   constructor(id: GroupId, keyspace: string, map: PartitionMap) {
     this.#id = id
     this.#map = map
@@ -62,9 +62,9 @@ export class PartitionKeyRange implements OwnedKeyRange {
 
   refusal(key: Uint8Array): string | undefined {
     if (this.isSealed) return this.#sealedMessage()
-    // Accept three kinds of internal rows in every partition, whatever their keys: transaction records (a client may
-    // choose any partition to record the outcome), the row that pauses for a backup, and the row that seals a partition
-    // for a split.
+    // Every partition accepts three kinds of internal row, regardless of its key range: commit records of
+    // cross-partition transactions, the row that pauses such commits during a backup, and the row that seals (freezes)
+    // the partition for a split.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
     const own = keyOfIntent(key) ?? key
     const place = this.#isInKeyspace(own) ? routingKey(this.#map.rule, own, this.#prefix.length) : undefined
@@ -133,8 +133,8 @@ export function refusalOf(ownedRange: OwnedKeyRange, command: Command): string |
 }
 
 /**
- * Why a command must not be proposed although the group owns the keys that it names: the keys that its
- * appends create could belong to another group.
+ * Returns the reason to refuse a command whose appends could create keys outside this group, or undefined. An append
+ * adds a sequence number to its key, so owning the key that it names is not enough.
  */
 export function appendRefusal(ownedRange: OwnedKeyRange, command: Command): string | undefined {
   if (command.kind !== 'commit') return undefined

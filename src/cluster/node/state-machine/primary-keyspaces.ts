@@ -29,7 +29,7 @@ export class PrimaryKeyspaces {
     return this.#placements.get(keyspace)
   }
 
-  /** The name of the key's keyspace if it has a primary, and otherwise undefined. */
+  /** The name of the key's keyspace if it is a primary-replica keyspace, and otherwise undefined. */
   nameOf(key: Uint8Array): string | undefined {
     // Fast path: most clusters have no primary-replica keyspace.
     const { settings } = this

@@ -24,9 +24,9 @@ export const space = {
   change: 0x07,
   /** Key prefix of the single row that stores the log index at which the change feed begins. */
   changeStart: 0x08,
-  /** The members' addresses, and the ids of removed members. */
+  /** Key prefix of the member records: the members' addresses, and the ids of removed members. */
   member: 0x09,
-  /** One row: the protocol version that the cluster uses. It is absent for `PROTOCOL_VERSION_MIN`. */
+  /** Key prefix of the single row that stores the cluster's protocol version. No row means `PROTOCOL_VERSION_MIN`. */
   protocol: 0x0a,
   /** Key prefixes of the records of refused requests with an idempotency key, and of their index by expiry time. */
   refusal: 0x0b,

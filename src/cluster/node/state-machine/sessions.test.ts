@@ -29,7 +29,7 @@ test('when as many sessions are there as may be, one that ends makes room', () =
   expect(sessions.open(sessionId(count + 1), 0, 3)).toBe(true)
   expect(sessions.open(sessionId(count + 2), 0, 3)).toBe(false)
 
-  // Crashed clients leave their sessions behind. After a minute those can be evicted.
+  // At the session limit, a session that has been idle for more than a minute is evicted to make room.
   expect(sessions.open(sessionId(count + 2), 60_000, 3)).toBe(false)
   expect(sessions.open(sessionId(count + 2), 60_001, 2), 'as members of an older version do').toBe(false)
   expect(sessions.open(sessionId(count + 2), 60_001, 3)).toBe(true)

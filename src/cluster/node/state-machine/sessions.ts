@@ -58,8 +58,8 @@ export class Sessions {
   readonly #idleMsMax: number
   readonly #acceptsExternal: boolean
   /**
-   * The highest session ID that this group has removed. A session that was opened in another group is created here by
-   * its first command, and this bound keeps a removed session from being created again.
+   * The highest session ID that this group has removed. In a primary-replica keyspace, a command with an unknown
+   * session ID creates that session. IDs up to this one are excluded, so that a removed session cannot come back.
    */
   #lastForgotten = sessionId(0)
 
@@ -181,8 +181,9 @@ export class Sessions {
   }
 
   /**
-   * Creates the local state of a session that was opened in another group's log. A session that was removed here must
-   * not start again, or a retry would be applied twice. Its client opens a new session, with a higher ID.
+   * Creates the local state of a session that was opened in another group's log. A session that was removed here is not
+   * recreated, because its stored responses are gone and a retry would be applied twice. The client must then open a
+   * new session, which gets a higher ID.
    */
   #begin(id: SessionId, logTimeMs: number): void {
     if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, EVICTION_VERSION)

@@ -3,8 +3,8 @@ import type { RowChange, Table } from '../../storage/table/table.ts'
 import { numberAt, putNumber, space, systemRowKey } from './row.ts'
 
 /**
- * How many ended leases a partition remembers in order to refuse puts that use them. A put with a lease that ended
- * earlier than these is accepted, and the leader then ends that lease again.
+ * How many recently ended leases a partition remembers, so that it can refuse puts that use them. A put with an ended
+ * lease that is no longer remembered is accepted, and the leader removes the key by ending that lease again.
  */
 const ENDED_MAX = 1_024
 

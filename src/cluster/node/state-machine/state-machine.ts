@@ -57,7 +57,7 @@ const logTimeKey = new Uint8Array([space.time])
 const protocolKey = new Uint8Array([space.protocol])
 const noValue = new Uint8Array(0)
 
-/** These bounds affect the replicated state, so they must be the same on every node. */
+/** The state machine's limits. They affect the replicated state, so they must be the same on every node. */
 export interface StateMachineBounds {
   readonly feed: FeedBounds
   /** The maximum number of expired leases and keys that one entry removes. */
@@ -73,12 +73,11 @@ export interface StateMachineBounds {
 export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expiredPerEntryMax: 256 }
 
 /**
- * The replicated state machine, which turns commands into rows and results. It is deterministic: all nodes
- * that apply the same entries have the same rows and results. Every command has a result, except one from a
- * newer version.
+ * The replicated state machine, which applies commands to rows and returns their results. It is deterministic: all
+ * nodes that apply the same log entries have the same rows and results. Even an invalid command has a result, but a
+ * command from a newer Dure version stops the node.
  *
- * A key's version is the index of the entry that wrote it, so each write of a key has a higher version than
- * the last.
+ * A key's version is the index of the log entry that wrote it, so it increases with every write.
  */
 export class StateMachine {
   readonly #table: Table
@@ -88,11 +87,11 @@ export class StateMachine {
   readonly members = new Members()
   readonly keyspaces = new Keyspaces()
   readonly users = new Users()
-  /** The keys that this group owns: those of a partition, or all that the map does not assign elsewhere. */
+  /** The keys that this group owns. The system group owns every key that is not assigned to another group. */
   readonly ownedRange: OwnedKeyRange
   /**
-   * Keys locked by cross-partition transactions. Set only in partitions. The system group needs no locks, because its
-   * own commit decides the outcome of any transaction that involves it.
+   * The keys locked by cross-partition transactions. Undefined in the system group, which needs no locks: its part of a
+   * transaction is applied in the same commit that decides the transaction.
    */
   readonly lockedKeys: LockedKeys | undefined
   /** The keyspaces with secondary indexes. Set only in the system group. */
@@ -100,16 +99,16 @@ export class StateMachine {
   /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
   readonly #expiry: Expiry
-  /** The last changes, for watches. */
+  /** The recent changes, which watches read. */
   readonly feed: ChangeFeed
   /** The highest timestamp of any applied command. It is not wall-clock time, and never decreases. */
   #logTimeMs = 0
   #protocolVersion: number = PROTOCOL_VERSION_MIN
 
   /**
-   * `log` is the recovered log, whose applied entries the table may refer to (see `ChangeFeed`).
-   * `knownVersion` is the newest protocol version that this node can apply. `partition` is the key range of
-   * any group but the system group.
+   * `log` is the Raft log recovered at startup, which is needed to load the change feed (see `ChangeFeed`).
+   * `knownVersion` is the newest protocol version that this node can apply. `partition` is the key range that the group
+   * owns, and is omitted for the system group.
    */
   constructor(
     table: Table,
@@ -287,8 +286,8 @@ export class StateMachine {
   }
 
   /**
-   * For a partition that was split: returns the command's result from before the split, or reports that it
-   * certainly did nothing.
+   * Answers a command sent to a partition that is sealed (frozen by a split). A retry of a write from before the split
+   * gets its stored result. Any other write is refused with `elsewhere`, and has no effect.
    */
   respondWhenSealed(command: Command): CommandResult {
     const moved = { kind: 'elsewhere', message: this.ownedRange.refusal(sealKey)! } as const
@@ -360,7 +359,8 @@ export class StateMachine {
       const response = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
       if (response !== undefined) return response
       const result = this.#commit(command, work)
-      // Store no result: the client retries with the same idempotency key once the locking transaction has ended.
+      // A key is locked by another transaction. Do not store this result, so that a later retry with the same
+      // idempotency key can succeed.
       if (result.kind === 'key-held') return result
       const records = this.#idempotency.remember(command, result, this.#logTimeMs, this.#protocolVersion)
       for (const change of records) work.changes.push(change)
@@ -382,7 +382,7 @@ export class StateMachine {
     if (this.#expiry.shared) return { kind: 'invalid', message: 'only the system group grants leases' }
     const lease = leaseId(index)
     if (!this.#expiry.leases.grant(lease, ttlMs, this.#logTimeMs)) return { kind: 'too-many-leases' }
-    // Log indexes increase, so fencing tokens do too.
+    // Use the log index as the fencing token, so that each new lease has a higher token.
     return { kind: 'lease-granted', lease, token: index as number as FencingToken }
   }
 

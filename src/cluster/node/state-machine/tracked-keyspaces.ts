@@ -25,18 +25,21 @@ export interface Mark {
 }
 
 /**
- * Tracks the system group's keyspaces that have secondary indexes. A commit that writes to one without maintaining its
- * indexes also gets a change mark, which flags the row for reindexing (`ports/key-value/change-marks.ts`).
+ * Tracks which keyspaces of the system group have secondary indexes. If a commit writes to such a keyspace without
+ * updating its indexes, a change mark is added to flag the row for reindexing (`ports/key-value/change-marks.ts`).
  *
- * Memory lists only the keyspaces that may have indexes, so that a write to any other keyspace costs no table read. The
- * table has the final say, because the row with the index definitions (`defs`) can also expire, and a node that
- * restarts afterwards must behave like one that does not.
+ * An in-memory list of candidate keyspaces avoids a table read for writes to all other keyspaces. Each candidate is
+ * still checked against the table, because its index definitions can expire without the list being updated. Trusting
+ * the list would make restarted nodes diverge from the others.
  */
 export class TrackedKeyspaces {
   readonly #table: Table
   /** The keyspaces that may have secondary indexes, by the hash of their name. */
   readonly #candidates = new Map<number, IndexKeys[]>()
-  /** Whether the cluster's protocol version has change tracking. Until then, nothing is marked or refused. */
+  /**
+   * Whether the cluster's protocol version supports change tracking. If not, writes are neither flagged for reindexing
+   * nor refused.
+   */
   isInUse = false
 
   constructor(table: Table) {
@@ -95,8 +98,8 @@ export class TrackedKeyspaces {
   }
 
   /**
-   * Refuses a commit after which a keyspace with secondary indexes would be stored outside the system group. Only the
-   * system group writes the change marks that flag rows for reindexing.
+   * Refuses a commit that would leave a partitioned, leaderless or primary-replica keyspace with secondary indexes.
+   * Only the system group can flag rows for reindexing, and those keyspaces are stored outside it.
    */
   refusalOf(operations: readonly RowOperation[]): CommandResult | undefined {
     if (!this.isInUse) return undefined

@@ -22,8 +22,8 @@ export const BATCH_BYTES_MAX = 256 << 10
 const CHUNK_CHANGES_MAX = 512
 const CHUNKS_MAX = 32
 /**
- * A cached chunk's changes are grouped by watched range. If at most this many ranges were added since that grouping,
- * the chunk is filtered separately for each new range. With more, it is regrouped for all ranges in one pass.
+ * Decides how a cached chunk is matched against ranges that were first watched after its last matching pass. Up to this
+ * many new ranges are matched one by one. If there are more, all ranges are matched again in one pass.
  */
 const LATE_RANGES_MAX = 8
 
@@ -33,8 +33,8 @@ export interface FeedChunk {
   readonly end: FeedPosition
   readonly changes: readonly WireChange[]
   /**
-   * This chunk's changes for each watched range, or undefined where it has none. Covers all ranges with a serial number
-   * up to `rangeCount`, plus the newer ranges that have asked for their batch.
+   * This chunk's changes for each watched range; undefined for a range without changes. Ranges with a serial number up
+   * to `rangeCount` have all been matched, and newer ranges are added on demand.
    */
   batches: Map<WatchedRange, ChangeBatch | undefined>
   rangeCount: number
@@ -42,8 +42,8 @@ export interface FeedChunk {
 }
 
 /**
- * Caches the pieces of the feed that lagging watchers are reading. Each is read and matched once, however many watchers
- * need it. Only a few are kept, and those not used recently are dropped.
+ * An LRU cache of the change feed chunks that lagging watchers are reading. Each chunk is decoded and matched against
+ * the watched ranges once, however many watchers need it.
  *
  * ```ts
  * const chunk = chunks.at(feed, place, appliedIndex)

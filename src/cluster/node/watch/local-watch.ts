@@ -3,7 +3,7 @@ import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 
-/** Opens a watch from this process. It works like a remote one, without the encoding. */
+/** Opens a watch for a caller in this process. It works like a remote watch, but its messages are not serialized. */
 export function openLocalWatch(
   hub: WatchHub,
   request: WatchRequest,

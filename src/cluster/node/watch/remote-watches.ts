@@ -28,7 +28,9 @@ class Connection implements WatchOutlet {
 
   readonly #filled: Set<Connection>
   readonly #sent: (to: Endpoint, bytes: number) => void
-  /** The pending batch, held back in case further watches receive the same one. */
+  /**
+   * The next batch to send. It is held briefly, so that other watches that get the same batch can share one message.
+   */
   #batch: ChangeBatch | undefined
   #watches: { readonly id: number; readonly sequence: number }[] = []
 

@@ -232,7 +232,7 @@ test('a leader that could not say how far it is is asked again', () => {
 })
 
 test('a closed window holds back only its own watch, which resumes where it stopped when the window opens', () => {
-  // Each change uses 18 or 19 bytes of the window.
+  // Each change takes 18 or 19 bytes, so a flow-control window of 40 bytes holds two changes.
   const slow = open(prefix('k'), { window: 40 })
   const fast = open(prefix('k'))
   turn()
@@ -402,7 +402,7 @@ test('what many lack is read once for all of them, whatever they watch and where
     return { begin, i, ...open(prefix(name(i)), { after: [begin, 0] }) }
   })
   turn()
-  // Chunks that start at different positions overlap a little.
+  // Some entries are read more than once, because chunks that start at different positions overlap.
   expect(feed.readEntries).toBeLessThan(2 * entries)
   for (const { receiver, begin, i } of watches) {
     const expected: string[] = []
@@ -423,7 +423,7 @@ test('those that come one after the other, while others read, find what was read
   }
   turn()
   for (const { receiver } of watches) expect(receiver.seen).toHaveLength(entries / 100)
-  // Without sharing, the feed would be read a hundred times.
+  // If the watchers did not share cached chunks, each entry would be read about a hundred times.
   expect(feed.readEntries).toBeLessThan(8 * entries)
 })
 

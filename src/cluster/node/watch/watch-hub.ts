@@ -26,7 +26,7 @@ export interface WatchHubDependencies {
   readonly isFollowing: () => boolean
   /** Asks the leader for the current end of the log. Yields undefined if there is no response. */
   readonly findEnd: (found: (end: FeedPosition | undefined) => void) => void
-  /** Requests another iteration of the node's event loop. */
+  /** Schedules another call of `advance`. */
   readonly wake: () => void
 }
 
@@ -43,16 +43,16 @@ const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
 /** An idle watch is sent its position as a heartbeat after this many periodic checks (`SWEEP_INTERVAL_MS` apart). */
 const PROGRESS_SWEEPS = 4
-/** After a watch is ahead of this node's log for this many periodic checks, the leader verifies its position. */
+/** If a watch stays ahead of this node's log for this many periodic checks, its position is checked with the leader. */
 const AHEAD_SWEEPS = 4
 const LEADERLESS_MS_MAX = 1_000
 const RETRY_AFTER_MS = 1_000
 const NONE: readonly WireChange[] = []
 
 /**
- * The watches of one group on one node. Once per iteration, `advance` reads the newly applied changes from the feed and
- * sends them to all caught-up watchers. Lagging watchers read the feed in chunks, each of which is read once for all
- * watchers in it.
+ * Serves the watches of one Raft group on one node. `advance` reads newly applied changes from the change feed and
+ * sends them to all caught-up watchers. Lagging watchers catch up in chunks, and watchers that need the same chunk
+ * share one read of it.
  *
  * ```ts
  * const watcher = hub.open(outlet, id, request)
@@ -101,7 +101,7 @@ export class WatchHub {
     return this.#ready.size > 0 || this.#opened.length > 0
   }
 
-  /** Returns undefined if the watch is refused, after reporting the reason to the outlet. */
+  /** Opens a watch. If it is refused, reports the reason to `outlet` and returns undefined. */
   open(outlet: WatchOutlet, id: number, request: WatchRequest): Watcher | undefined {
     const refusal = this.#refusal(request)
     if (refusal !== undefined) {
@@ -258,9 +258,9 @@ export class WatchHub {
   }
 
   /**
-   * Processes one chunk at a time, for all watchers in it. The watcher furthest behind goes first, because it is the
-   * first to lose changes to compaction, and the others reuse its chunks. Every second chunk goes to the
-   * longest-waiting watcher instead, so that those further ahead are not starved.
+   * Sends missed changes to lagging watchers, one feed chunk at a time. Each chunk serves all watchers that need it.
+   * Chunks are chosen alternately for the watcher furthest behind, which is the first to lose changes to compaction,
+   * and for the watcher that has waited longest, so that none is starved.
    */
   #catchUp(): void {
     const bytesMax = this.#sentBytes + ITERATION_BYTES_MAX
@@ -447,8 +447,8 @@ export class WatchHub {
    * that end means that the cluster has lost data: directories or machines were restored from older copies.
    */
   #requestLogEnd(): void {
-    // Check only the watchers that exist now, because a later one may refer to an entry committed after the leader
-    // responded.
+    // Collect the watchers before asking the leader. A watch opened later could have a valid position beyond the log
+    // end that the leader reports.
     const asked: Watcher[] = []
     for (const watcher of this.#ahead) if (++watcher.aheadSweeps >= AHEAD_SWEEPS) asked.push(watcher)
     if (asked.length === 0 || this.#isFindingEnd) return

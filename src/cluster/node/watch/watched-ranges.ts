@@ -81,6 +81,6 @@ export class WatchedRanges {
 const isRightAfter = (from: Uint8Array, to: Uint8Array): boolean =>
   to.length === from.length + 1 && to[from.length] === 0 && equalBytes(from, to.subarray(0, from.length))
 
-/** A Latin-1 string: one character per byte. */
+/** Converts bytes to a Latin-1 string, with one character per byte. */
 const asString = (bytes: Uint8Array): string =>
   String.fromCharCode.apply(undefined, bytes as unknown as number[])

@@ -86,7 +86,8 @@ function checkArguments(path: string, options: BackupOptions): void {
   })
   if (force !== undefined && typeof force !== 'boolean')
     refuseArgument(`force is ${described(force)}`, 'use true or false')
-  // An unset environment variable must not silently produce an unencrypted file.
+  // Refuse `passphrase: undefined` too. It usually comes from an unset environment variable, and would silently produce
+  // an unencrypted file.
   if ('passphrase' in options && (typeof passphrase !== 'string' || passphrase === '')) {
     refuseArgument(
       'passphrase is empty or not a string',

@@ -69,7 +69,7 @@ export class BackupDecryptor {
     this.#passphrase = passphrase
   }
 
-  /** Errors: `corrupt` for a wrong passphrase or modified bytes. */
+  /** Decrypts the next bytes of the file. Throws `corrupt` if the passphrase is wrong or the file was modified. */
   push(bytes: Uint8Array): readonly Uint8Array[] {
     this.#rest = Buffer.concat([this.#rest, bytes])
     if (this.#key === undefined) {

@@ -48,7 +48,7 @@ export async function* readBackup(
   }
 }
 
-/** Reads and verifies the whole file. Until then, a backup is not known to be intact. */
+/** Reads a backup file to its end, to verify that it is intact. */
 export async function verifyBackup(
   path: string,
   signal?: AbortSignal,

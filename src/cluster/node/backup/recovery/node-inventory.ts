@@ -24,8 +24,8 @@ export interface KeyspaceInventory {
   /** Describes the data of the keyspace that this node lacks. Absent if `share` is 1. */
   readonly missing?: MissingData
   /**
-   * Numbers that are compared between nodes to find a lagging replica. Maps each group ID to the log index of the
-   * group's last write. A leaderless keyspace has the entry `keys` instead: its key count, including tombstones.
+   * How up to date this node's replicas are, for comparison with other nodes. Maps each group ID to the log index of
+   * the group's last write. For a leaderless keyspace, the only entry is `keys`: the key count, including tombstones.
    */
   readonly progress: Readonly<Record<string, number>>
 }
@@ -42,8 +42,8 @@ export interface Inventory {
   /** The partitions whose data this node has, and that it will serve alone after the recovery. */
   readonly partitions: StoppedGroup[]
   /**
-   * All primary-replica keyspaces, which this node will serve alone after the recovery. The group is empty if the node
-   * had no replica.
+   * All primary-replica keyspaces. After the recovery, this node serves them alone. If the node had no replica of a
+   * keyspace, that keyspace's `group` has no data.
    */
   readonly primaries: {
     readonly name: string
@@ -129,7 +129,7 @@ function addPrimary(
   const group = new StoppedGroup(recovered.restore(groupId(placement.group), [self]), ownedRangeOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex
   const { lastIndex } = group.content
-  // A replica that is being rebuilt after a failover is still listed as in sync, although it lacks writes.
+  // Detect a replica that was still being rebuilt after a failover. It lacks writes, although it is listed as in sync.
   const isRebuilding = lastIndex < (placement.beginnings.at(-1)?.index ?? 0)
   const isCurrent =
     placement.inStep.includes(self) && !isRebuilding && (lastIndex > 0 || placement.epoch === 0)

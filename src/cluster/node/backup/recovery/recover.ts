@@ -103,8 +103,8 @@ function restoreGroups(
     opened.set(group, table)
     return table
   }
-  // Check the log before the table: `tableOf` opens the table, and the empty table of a group that is in the log must
-  // first be opened by `restore`, with the group's initial voters.
+  // The order of these two checks matters. `tableOf` opens the table as a side effect, but for a group in the log,
+  // `restore` must be the first to open it, so that an empty table gets the group's initial voters.
   const isKnown = (group: GroupId): boolean =>
     groups.some((found) => found.group === group) || tableOf(group).position.index > 0
   const restore = (group: GroupId, voters: readonly NodeId[]): RecoveredState => {

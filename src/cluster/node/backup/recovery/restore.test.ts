@@ -30,7 +30,7 @@ function log(base: readonly [number, number], terms: readonly number[], hardTerm
   }
 }
 
-/** The Raft core on the restored state, after its first step. */
+/** Starts a Raft core from the restored state, and returns it with the effects of its first tick. */
 function start(found: RecoveredGroup, position: TablePosition) {
   const raft = new Raft({ ...raftDefaults, id: nodeId(1), random: () => 0.5 }, restoreGroup(found, position))
   return { raft, effects: raft.step({ type: 'tick', nowMs: 0 }) }

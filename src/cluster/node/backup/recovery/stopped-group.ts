@@ -75,8 +75,9 @@ export class StoppedGroup {
   }
 
   /**
-   * Durably makes `self` the group's only voter, in a new term. The log restarts far beyond both its last index and
-   * `indexMin`. Key versions are log indexes, so this gap keeps the versions of lost writes from being issued again.
+   * Durably makes `self` the group's only voter, in a new term. The log restarts at an index far above both its last
+   * index and `indexMin`. A key's version is a log index, so this jump ensures that new writes never reuse the versions
+   * of writes that were lost with the other nodes.
    */
   becomeOnlyVoter(log: Log, self: NodeId, indexMin: number, done: () => void): void {
     const { stateMachine, content } = this
@@ -103,8 +104,8 @@ export class StoppedGroup {
 }
 
 /**
- * Returns the log entries that the table has not applied yet. Empty if the log has a different term at the table's
- * position, because the table then holds the committed state.
+ * Returns the log entries that have not been applied to the table. If the log and the table disagree on the term at the
+ * table's index, the log has diverged from the committed state, and no entries are returned.
  */
 function unappliedEntries({ state: { applied, log } }: RecoveredState): readonly Entry[] {
   const held = applied.index - log.base.index

@@ -43,7 +43,10 @@ async function writeAndList(
   return keys
 }
 
-/** Returns how many keys each keyspace had after the recovery. None of them, and no later write, may disappear. */
+/**
+ * Checks that neither the recovered keys nor new writes are lost across restarts and membership changes. Returns the
+ * number of keys that each keyspace had right after the recovery.
+ */
 async function expectToLast(cluster: Cluster, names: readonly string[]): Promise<number[]> {
   const counts: number[] = []
   for (const name of names) counts.push((await writeAndList(cluster, name, 'later0')).length - 1)

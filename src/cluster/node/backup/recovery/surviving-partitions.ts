@@ -15,8 +15,9 @@ export interface RowSource extends LocatedPartition {
 }
 
 /**
- * Finds the Raft groups that hold the partitions' rows on a node that is recovered alone. If a partition created by a
- * split has not started on the node, its parent is used instead, and the node finishes the split when it starts.
+ * For a recovery from one surviving node, finds the Raft group on that node that holds each partition's rows. If a
+ * partition was created by a split that the node has not performed yet, the rows are still in its ancestor. The node
+ * finishes that split when it starts.
  */
 export function rowSources(recovered: Recovered, partitions: readonly LocatedPartition[]): RowSource[] {
   const sources = new Map<GroupId, RowSource>()
@@ -45,9 +46,9 @@ function nearestAncestor(recovered: Recovered, found: LocatedPartition): Located
 }
 
 /**
- * Removes a partition's seal (the row that freezes it for a split) during a recovery. The seal names voters that are
- * gone, and the node may never have received the partition map with the split. If its map does have the split, the node
- * seals the partition again when it starts.
+ * Removes a partition's seal (the row that freezes it for a split) during a recovery. The seal cannot stay, because it
+ * names voters that are gone, and this node's partition map may not include the split. If the map does include it, the
+ * node seals the partition again when it starts.
  */
 export function removeSeal(table: Table): void {
   table.commit([{ key: userRowKey(sealKey), value: undefined }], table.position)

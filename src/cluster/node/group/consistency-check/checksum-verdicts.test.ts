@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { logIndex, nodeId } from '../../../../foundation/ids.ts'
 import { ChecksumVerdicts } from './checksum-verdicts.ts'
 
-/** Returns the verdict for each node, in delivery order. */
+/** Reports the given checksums, and returns the resulting verdicts in the order in which they were delivered. */
 function reportChecksum(
   voters: number,
   ...reports: readonly [node: number, index: number, sum: number][]

@@ -32,8 +32,9 @@ export class ChecksumVerdicts {
   }
 
   /**
-   * Records a member's checksum. Calls `judged` once with the verdict on it, when enough members have reported. If a
-   * later comparison starts first, `judged` is called only if the checksums so far differ.
+   * Records a member's checksum, and calls `judged` with the verdict once enough members have reported. If the next
+   * comparison starts before that, the verdict is `undecided` when the checksums received so far differ, and `judged`
+   * is never called when they agree.
    */
   report({ node, index, sum }: ChecksumReport, judged: (verdict: ChecksumVerdict) => void): void {
     if (index < this.#index) return

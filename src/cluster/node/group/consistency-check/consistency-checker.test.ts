@@ -23,7 +23,7 @@ test('a difference that nobody decides is told until that part of the rows was c
     table: machine.tableOf([]),
     intervalMs: 1_000,
     isPossible: () => true,
-    // One row per part, so there are two parts.
+    // Limit each comparison to one row, so that one pass over the table takes two comparisons.
     propose: (command) => comparison.compare({ ...command, bytesMax: 1 }, logIndex(++index)),
     report: (_, judged) => {
       judged(verdicts.shift()!)

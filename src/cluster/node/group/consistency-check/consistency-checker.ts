@@ -8,9 +8,9 @@ import type { ChecksumReport, ChecksumVerdict } from './checksum-verdicts.ts'
 import { RowsChecksum } from './rows-checksum.ts'
 
 /**
- * A replica's checksum is computed in steps of this many bytes, with a pause after each. One step blocks the event loop
- * for less than half a millisecond. The pause is much longer, because a read that needs three nodes may wait for a step
- * on each of them. A whole comparison (32 MiB) takes about ten seconds.
+ * A replica's checksum is computed in steps of this many bytes. Each step blocks the event loop for under half a
+ * millisecond, and is followed by a much longer pause. The pause must be long, because a request that involves three
+ * nodes can be delayed by a step on each. A whole comparison (32 MiB) takes about ten seconds.
  */
 const STEP_BYTES = 32 << 10
 const STEP_PAUSE_MS = 10
@@ -52,8 +52,8 @@ export class ConsistencyChecker implements LeaderDuty {
   #comparedIndex = 0
   #isUndecided = false
   /**
-   * Whether, in the current pass over the table, the replicas' checksums of some key range differed without a majority.
-   * A later range that matches does not clear it.
+   * Whether the current pass over the table has found a key range for which no checksum had a majority. The flag stays
+   * set even if later ranges match.
    */
   #hasUndecidedPart = false
 
@@ -66,7 +66,9 @@ export class ConsistencyChecker implements LeaderDuty {
     return this.#comparedIndex
   }
 
-  /** Whether the members' rows differ without a majority. */
+  /**
+   * Whether the replicas' checksums differ and none has a majority, so that the faulty replica cannot be identified.
+   */
   get isUndecided(): boolean {
     return this.#isUndecided
   }

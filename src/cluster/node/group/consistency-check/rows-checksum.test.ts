@@ -59,7 +59,7 @@ test('a large table is read in parts that follow one another', () => {
     parts.push(sumOf(rows, { from: text(parts.at(-1)!.next.subarray(1)), bytesMax: 150 }))
   }
   expect(parts.map(({ next }) => text(next.subarray(1)))).toEqual(['c', ''])
-  // Corruption is detected in the part that contains it.
+  // A corrupt row changes only the checksum of the key range that contains it.
   const damaged = rows.with(-1, row(space.user, 'd', 'd'.repeat(99)))
   expect(sumOf(damaged, { bytesMax: 150 })).toEqual(parts[0])
   expect(sumOf(damaged, { from: 'c', bytesMax: 150 })).not.toEqual(parts[1])

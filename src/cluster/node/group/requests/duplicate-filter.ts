@@ -4,10 +4,11 @@ import type { Endpoint } from '../../../../runtime/network.ts'
 const REMEMBERED = 256
 
 /**
- * Detects duplicate requests. A duplicate must get no response: if leadership is lost between the two, the original is
- * appended and may still commit, while the duplicate's refusal would wrongly report that the write failed.
+ * Detects requests that the network delivered twice, so that the duplicate can be dropped without a response.
+ * Responding is unsafe: the node could append the original, lose leadership, and then refuse the duplicate. The client
+ * would believe that the write failed, although it can still commit.
  *
- * Each sender's ids increase, so its recent ids are kept in a ring buffer indexed by id.
+ * Each sender's request ids increase, so its recent ids are kept in a ring buffer indexed by id.
  */
 export class DuplicateFilter {
   readonly #ids = new Map<Endpoint, Float64Array>()

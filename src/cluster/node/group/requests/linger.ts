@@ -2,11 +2,12 @@ import { mark } from '../../../../foundation/marks.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 
 /**
- * Briefly delays clients' commands so that they are proposed in batches. Otherwise commands that arrive one by one
- * would each need their own messages and disk syncs.
+ * Briefly delays clients' commands so that the leader proposes them in batches, like Kafka's `linger.ms`. Batching
+ * saves network messages and disk syncs.
  *
- * A command waits only while more commands are in flight than are waiting, so one or two callers never wait. The wait
- * ends at most `lingerMs` after the previous batch, so many batches can still be in flight on a slow network.
+ * The waiting commands are proposed as soon as they are at least as many as the commands in flight, so a light load is
+ * not delayed. They are also proposed once `lingerMs` has passed since the previous batch, so a slow network does not
+ * hold them back.
  */
 export class Linger {
   readonly #runtime: Runtime
@@ -26,7 +27,10 @@ export class Linger {
     this.#untilMs = nowMs + this.#lingerMs
   }
 
-  /** Whether the waiting commands should wait for more. If so, `wake` is called when their time is up, at the latest. */
+  /**
+   * Whether to keep delaying the waiting commands to form a larger batch. If so, a timer calls `wake` no later than the
+   * end of the delay.
+   */
   holds(waiting: number, inFlight: number): boolean {
     if (waiting >= inFlight) return false
     const leftMs = this.#untilMs - this.#runtime.clock.monotonicMs()

@@ -11,8 +11,8 @@ export type Reply = (response: Response) => void
 /** A request that a node has accepted and not yet answered. */
 export interface OpenRequest extends Indexed {
   /**
-   * Sends the response. It is cleared after the call, because maps may retain a deleted request, and with it this
-   * closure, for a long time (see `IndexedSet`).
+   * Sends the response. It is cleared once it has run, so that its closure can be garbage-collected: a `Map` can keep a
+   * deleted entry in memory for a long time (see `IndexedSet`).
    */
   reply: Reply
   readonly deadlineMs: number

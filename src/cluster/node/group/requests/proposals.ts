@@ -87,8 +87,8 @@ export class Proposals {
   }
 
   /**
-   * Fails the appended proposals with the outcome `unknown`: any leader may still commit them. A client
-   * learns the outcome sooner by retrying with the same token than by waiting here.
+   * Fails all appended proposals with the outcome `unknown`, because a later leader may still commit them. Retries are
+   * deduplicated, so a client learns the real outcome sooner by retrying than by waiting for this node.
    */
   leadershipLost(): void {
     if (this.#appended.size === 0) return

@@ -6,9 +6,12 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import { rowContent, rowVersion, storedRow, userRowKey, userSpaceEnd } from '../../state-machine/row.ts'
 import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 
-/** A page ends after this many bytes of rows, whatever its limit. */
+/** The maximum bytes of rows in a page, even if the requested row limit has not been reached. */
 const PAGE_BYTES_MAX = 512 << 10
-/** When a range read truncates its values, a page also ends once this many bytes were read from the table for it. */
+/**
+ * The maximum bytes read from the table for one page. This matters if the request truncates values, because a small
+ * page can then require large reads.
+ */
 const PAGE_READ_BYTES_MAX = 8 << 20
 
 /** A request whose result is read in pages. */

@@ -11,8 +11,8 @@ interface PendingRead {
 }
 
 /**
- * Strong reads. Those of one iteration are confirmed together by one Raft read index (Ongaro's dissertation,
- * section 6.4), and are served once the state machine has applied that index.
+ * Serves strong (linearizable) reads. All reads that arrive in one event-loop iteration share one Raft read index
+ * (Ongaro's dissertation, section 6.4), and are served once the state machine has applied that index.
  */
 export class Reads {
   readonly #open: OpenRequests

@@ -32,9 +32,9 @@ interface Pause extends BoundedRange {
 type Dependencies = Pick<HousekeepingDependencies, 'runtime' | 'stateMachine' | 'table'>
 
 /**
- * A partition's side of a cross-partition snapshot scan (`client/partitions/snapshot-scan.ts`). It tells the scan
- * whether a range has changed, and can pause writes to that range. Correctness depends only on the change feed. A pause
- * merely makes a change unlikely, so it is kept only in the leader's memory.
+ * A partition's side of a cross-partition snapshot scan (`client/partitions/snapshot-scan.ts`). It uses the change feed
+ * to tell the scan whether a range has changed. It can also pause writes to the range, so that the scan needs fewer
+ * retries. Pauses are not needed for correctness, so they are kept only in the leader's memory.
  */
 export class SnapshotReads {
   readonly #dependencies: Dependencies
@@ -71,9 +71,9 @@ export class SnapshotReads {
   }
 
   /**
-   * Calls `resume` when the command may be proposed: at once, or when the scan that has paused writes to its keys ends.
-   * A command waits for at most one scan. A command that removes a transaction's write intents never waits, because
-   * scans depend on it.
+   * Calls `resume` once the command may be proposed. If a scan has paused writes to the command's keys, the command
+   * waits for that one pause to end. A command that removes a transaction's write intents (locks) never waits, because
+   * the scan itself may be waiting for their removal.
    */
   whenResumed(command: Command, resume: () => void): void {
     if (this.#pauses.size === 0) return resume()
@@ -87,8 +87,8 @@ export class SnapshotReads {
   }
 
   /**
-   * Calls `resume` when the oldest scan's write pause has ended, or at once if there is none. It delays the expiry of
-   * keys, which changes rows just as a write does.
+   * Calls `resume` when the oldest scan's write pause has ended, or at once if there is none. This is used to delay key
+   * expiry during a scan, because an expiry changes rows just as a write does.
    */
   afterOldest(resume: () => void): void {
     const [oldest] = this.#pauses.values()

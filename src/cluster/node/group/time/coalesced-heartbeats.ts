@@ -10,9 +10,9 @@ import type {
 import type { Router } from '../../dispatcher/router.ts'
 
 /**
- * `INTERVAL` is the time between coalesced heartbeats, and `SILENCE` is the time without one after which a peer counts
- * as silent. Both are fractions of the election timeout. The main cost of a heartbeat is waking the process, so these
- * are rarer than Raft's own.
+ * `INTERVAL` is the time between coalesced heartbeats (one heartbeat per node for all idle partitions). A peer counts
+ * as unresponsive after `SILENCE` without one. Both are fractions of the election timeout. The interval is longer than
+ * Raft's own heartbeat interval, so that an idle process wakes less often.
  */
 const INTERVAL = 0.25
 const SILENCE = 0.6
@@ -20,7 +20,7 @@ const SILENCE = 0.6
 interface CoalescedHeartbeatsDependencies extends Pick<RaftConfig, 'electionTimeoutMs'> {
   readonly runtime: Runtime
   readonly router: Router
-  /** Schedules an iteration, at whose end the envelopes are sent. */
+  /** Schedules the sending of the messages that are buffered in the router. */
   readonly wake: () => void
 }
 
@@ -28,7 +28,10 @@ interface QuiescentReplica extends QuiescentGroup {
   readonly wake: () => void
 }
 
-/** The quiescent (idle) partitions that one node leads and another follows. One of the two is this node. */
+/**
+ * The heartbeat state between this node and one peer, in one direction. It covers the quiescent (idle) partitions that
+ * one of the two nodes leads and the other follows.
+ */
 interface Pair<Quiescent> {
   readonly quiescent: Map<GroupId, Quiescent>
   list: number
@@ -43,7 +46,7 @@ export class CoalescedHeartbeats {
   readonly #dependencies: CoalescedHeartbeatsDependencies
   readonly #followers = new Map<NodeId, Pair<QuiescentReplica> & { confirmed: number }>()
   readonly #leaders = new Map<NodeId, Pair<QuiescentGroup>>()
-  /** This node's followers of quiescent (idle) partitions, which have no election timer of their own. */
+  /** The quiescent (idle) partitions in which this node is a follower. They have no election timer of their own. */
   readonly #waiting = new Map<GroupId, { readonly raft: Raft; readonly wake: () => void }>()
   #timer: Timer | undefined
 
@@ -103,9 +106,9 @@ export class CoalescedHeartbeats {
   }
 
   /**
-   * Forgets the coalesced heartbeats of a disconnected node, so that election timers run again for the partitions that
-   * it leads. After a reconnect, this node responds to the next heartbeat as a freshly restarted node would, which
-   * makes the other node resume Raft heartbeats.
+   * Forgets the coalesced heartbeats received from a disconnected node, so that election timers run again for the
+   * partitions that it leads. If it reconnects, this node responds that it knows of no idle partitions, which makes the
+   * leader resume ordinary Raft heartbeats.
    */
   forgetLeader(node: NodeId): void {
     this.#leaders.delete(node)

@@ -6,8 +6,7 @@ import { readLogTime } from '../../../wire/command/log-time.ts'
 import { type Expiring, LeaderTime } from './leader-time.ts'
 
 /**
- * A fake leader for testing time. Its proposals are applied after `commitMs`, and each removes `perEntry` due
- * items.
+ * A fake leader for testing expiry. Each proposal is applied after `commitMs`, and removes at most one expired item.
  */
 class Leader implements Expiring {
   readonly world = new Simulation({ seed: 1 })
@@ -34,7 +33,7 @@ class Leader implements Expiring {
     return this.dues[0]
   }
 
-  /** Some other entry is applied. */
+  /** Simulates applying a log entry, which advances log time and removes at most one expired item. */
   apply(logTimeMs = this.logTimeMs, index: LogIndex = logIndex(++this.#index)): void {
     this.logTimeMs = Math.max(this.logTimeMs, logTimeMs)
     if ((this.dues[0] ?? Number.POSITIVE_INFINITY) <= this.logTimeMs) this.dues.shift()

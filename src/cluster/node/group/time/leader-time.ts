@@ -6,9 +6,8 @@ import { encodeCommand } from '../../../wire/command/codec.ts'
 import { LogClock } from './log-clock.ts'
 
 /**
- * While any key or lease can expire, the leader reads its clock at least this often. The clock (`LogClock`) counts at
- * most one second between readings, so the interval must be well below that or time would be lost. It also bounds how
- * late an expiry is noticed.
+ * While any key or lease can expire, the leader checks for expiries at least this often. The interval must be well
+ * below one second, because `LogClock` advances by at most one second per reading and would otherwise run slow.
  */
 const CHECK_INTERVAL_MS_MAX = 250
 
@@ -37,8 +36,8 @@ export class LeaderTime {
   #timer: Timer | undefined
 
   /**
-   * `wake` schedules an event-loop iteration, in which the group checks `isDue`. `whenAllowed` lets the caller delay
-   * expiry: keys expire only after it has run its callback.
+   * `wake` schedules a call of `Group.runIteration`, which checks `isDue`. `whenAllowed` lets the caller delay expiry:
+   * it receives a callback, and keys expire only after that callback is called.
    */
   constructor(
     runtime: Runtime,

@@ -33,7 +33,7 @@ test('log time advances no faster than real time, across any leader changes', ()
   )
   fc.assert(
     fc.property(fc.array(anyTurn, { maxLength: 100 }), (scheduler) => {
-      // Each node's monotonic clock has its own origin. All nodes apply each timestamp, immediately or later.
+      // Give the three nodes' monotonic clocks different origins, as on real machines.
       const origins = [0, 77_000, 5]
       const clocks = origins.map((originMs) => {
         const clock = new LogClock()

@@ -48,9 +48,9 @@ export class TickTimer {
   }
 
   /**
-   * Called before each Raft event of a partition. Some events make the Raft core check whether the leader has gone
-   * silent, so the core is first given the leader's latest coalesced heartbeat. Events other than routine ones, such as
-   * ticks, also wake a quiescent (idle) partition.
+   * Called before a partition's Raft core handles an event. If the event makes the core check whether the leader is
+   * alive, the core is first given the leader's latest coalesced heartbeat. The event also wakes a quiescent (idle)
+   * partition, unless it is routine: a tick, heartbeat bookkeeping or log compaction.
    */
   before(event: RaftEvent): void {
     if (!this.#isPartition) return

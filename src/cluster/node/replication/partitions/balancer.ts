@@ -12,8 +12,8 @@ interface BalancerDependencies extends VotersDependencies {
 }
 
 /**
- * With automatic balancing on, the system group's leader starts one move at a time, and only while all nodes are
- * reachable and nothing else is moving or splitting.
+ * Rebalances partitions across nodes when automatic balancing is on. It runs on the system group's leader, and starts a
+ * move only if all nodes are reachable and no other partition is moving or splitting.
  */
 export class Balancer {
   readonly #dependencies: BalancerDependencies

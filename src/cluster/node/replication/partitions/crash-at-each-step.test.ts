@@ -22,7 +22,10 @@ const mapOn = (node: EmbeddedNode) => node.groups[0]!.stateMachine.keyspaces.map
 const partitionOn = (node: EmbeddedNode, id = 1) => node.group(groupId(id))
 const membershipOn = (node: EmbeddedNode) => partitionOn(node)?.raft.membership
 
-/** Partition 1 is on nodes 1, 2 and 3. It is split into 2 and 3, or moved from node 1 to node 4. */
+/**
+ * The steps after which the test crashes nodes, each with a check for whether a node has reached it. Partition 1 starts
+ * on nodes 1, 2 and 3. It is either split into partitions 2 and 3, or moved from node 1 to node 4.
+ */
 const steps: Readonly<Record<'split' | 'move', Readonly<Record<string, (node: EmbeddedNode) => unknown>>>> = {
   split: {
     'the plan': (node) => mapOn(node)?.planned,
@@ -40,7 +43,7 @@ const steps: Readonly<Record<'split' | 'move', Readonly<Record<string, (node: Em
   },
 }
 
-/** `npm test` crashes all nodes at once. With `DURE_SEED=1`, each node also crashes alone. */
+/** The sets of nodes to crash: all nodes together and, if `DURE_SEED` is set, also each node on its own. */
 const victims = [[1, 2, 3, 4], ...(process.env.DURE_SEED === undefined ? [] : [[1], [2], [3], [4]])]
 const cases = (['split', 'move'] as const).flatMap((change) =>
   Object.keys(steps[change]).flatMap((step) => victims.map((nodes) => ({ change, step, nodes }))),

@@ -60,7 +60,10 @@ export class GroupStores {
     return firstSuccessorOf(this.#maps, group) === group ? group : this.groupOf(key)
   }
 
-  /** Whether the group exists or ever existed. This node may lag, so a negative answer must come from the leader. */
+  /**
+   * Whether the Raft group exists or ever existed. This node's partition maps can be stale, so the leader's maps are
+   * checked before returning false.
+   */
   async exists(group: GroupId): Promise<boolean> {
     if (hasGroup(this.#maps, group)) return true
     const newest = new PartitionMapCache(this.of(FIRST_GROUP))

@@ -72,7 +72,7 @@ test('a put with an id that no lease has yet does not spoil the lease that gets 
 })
 
 test('a release ends the transaction of a dead client that holds one of its keys', async () => {
-  // At some of these moments the key is locked and the transaction is undecided.
+  // Try a range of delays, so that in some runs the client dies after locking the key but before committing.
   for (let delayMs = 1; delayMs < 30; delayMs += 2) {
     const [other, lease] = [await cluster.open(), await dure.store.lease({ ttlMs: 60_000 })]
     const { version } = await seats().put('z', 1, { lease })

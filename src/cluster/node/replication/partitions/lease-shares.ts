@@ -29,9 +29,8 @@ const BACKGROUND_TASKS_MAX = 1_024
  */
 const SHARE_RECORD_PREFIX = '+shared\0'
 /**
- * Key prefix of a row that checks that a lease is still live. The row is attached to the lease, so writing it fails
- * once the lease has ended. It is written in the same commit as each share record (which says that the lease may have
- * keys in a partition), so an ended lease gets no new share records.
+ * Key prefix of a guard row that prevents an ended lease from being registered for a partition. The row is attached to
+ * the lease and is written in the same commit as the registration, so that commit fails if the lease has ended.
  */
 const LIVENESS_PREFIX = '+sharing\0'
 const nothing = new Uint8Array(0)
@@ -50,7 +49,8 @@ interface Dependencies extends Pick<PartitionSplitsDependencies, 'runtime' | 'gr
 }
 
 /**
- * Lets leases of the system group have keys in partitions, and removes those keys when the lease ends. See DESIGN.md.
+ * Allows keys in partitions to be attached to leases, which are stored in the system group. Removes those keys when
+ * their lease ends. See DESIGN.md.
  */
 export class LeaseShares {
   readonly #dependencies: Dependencies
@@ -66,10 +66,9 @@ export class LeaseShares {
   }
 
   /**
-   * Prepares a command that involves leases before a group's leader proposes it. For a put in a partition, it first
-   * registers the lease's use of that partition in the system group. For the end of a lease, it delays the response
-   * until the partitions have ended the lease too. `propose` proposes the command, and answers the request passed to
-   * it.
+   * Coordinates leases between Raft groups before a leader proposes a command. Before a partition accepts a put with a
+   * lease, the system group must record that the lease has keys there. A request to end a lease is answered only after
+   * the partitions have ended it too. `propose` is called when the command can go ahead.
    */
   admit(group: Group, command: Command, request: OpenRequest, propose: (request: OpenRequest) => void): void {
     const { system, open } = this.#dependencies
@@ -114,9 +113,9 @@ export class LeaseShares {
   }
 
   /**
-   * Records in the system group that the lease has keys in a partition. If the lease is gone, marks it as ended in the
-   * partition instead of failing, so that a retried put still reaches the state machine and gets the result of its
-   * first attempt.
+   * Records in the system group that the lease has keys in a partition. If the lease has already ended, this marks it
+   * as ended in the partition and does not throw. The put may be a retry of one that succeeded, so it must still reach
+   * the state machine, which has the original result.
    */
   #share(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`share ${lease} ${group}`, async () => {
@@ -132,8 +131,8 @@ export class LeaseShares {
   }
 
   /**
-   * Throws if the lease ID lies beyond the system group's log. Such a lease must not be ended in a partition, because a
-   * lease that is granted later may get that ID.
+   * Throws if the lease cannot have been granted yet. A lease's ID is the log index of its grant, so an ID beyond the
+   * end of the log could be assigned later, and must not be marked as ended in a partition.
    */
   async #requireGranted(lease: LeaseId): Promise<void> {
     const response = await this.#request(groupId(0), { kind: 'cursor' })

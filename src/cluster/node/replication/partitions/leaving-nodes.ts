@@ -14,8 +14,8 @@ interface LeavingNodesDependencies extends VotersDependencies {
 }
 
 /**
- * The nodes that are about to be removed, as the cluster's leader knows them. A node is removed only when no partition
- * needs it; otherwise two consecutive removals could take away a partition's majority.
+ * Tracks, on the cluster's leader, the nodes that are about to be removed. A node is removed only after its partitions
+ * have moved away; otherwise two consecutive removals could leave a partition without a majority.
  */
 export class LeavingNodes {
   readonly #dependencies: LeavingNodesDependencies

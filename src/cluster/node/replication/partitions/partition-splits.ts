@@ -21,15 +21,14 @@ export const SUCCESSOR_TERM = term(1)
 const POLL_INTERVAL_MS = 5
 const SLOW_POLL_INTERVAL_MS = 500
 /**
- * How long a node that missed a split waits to reach the parent partition. After that, it starts the new partitions
- * empty and receives their rows by snapshot, like a new node. It does so only once other nodes lead them: a node
- * without rows cannot vote, so if all nodes gave up there would never be a leader.
+ * How long a node that missed a split waits for its replica of the parent partition to catch up. It then gives up,
+ * starts the new partitions empty, and receives their rows by snapshot. It gives up only if the new partitions already
+ * have leaders: an empty replica cannot vote, so if all nodes gave up, no leader could be elected.
  */
 const WAIT_MS_MAX = 30_000
 /**
- * How long a node waits before it receives a split's new partitions by snapshot, if the node left the parent partition
- * before the split. The wait is short, because the node's stale replica of the parent will never receive the log entry
- * that freezes the parent for the split.
+ * How long a node that left a partition before its split waits, before it fetches the new partitions by snapshot. The
+ * wait is short, because the node's old replica gets no more log entries and so can never perform the split.
  */
 const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000
@@ -91,17 +90,15 @@ export class PartitionSplits {
     return parents.length === 0 || this.#dependencies.tableOf(id).position.index > 0
   }
 
-  /**
-   * Cancels the pending start of a partition that is gone. If it started here afterwards, it would never be removed.
-   */
+  /** Cancels the pending start of a partition that no longer exists. If it did start, nothing would clean it up. */
   forget(id: GroupId): void {
     this.#waiting.delete(id)
     this.#dependencies.copies.forget(id)
   }
 
   /**
-   * Whether this class is starting a partition or has started it, by calling `begun`. Other code must not host such a
-   * partition, because its table may be replaced at any moment.
+   * Whether `begin` has been called for the partition. Such a partition must be hosted only through the `begun`
+   * callback, because its table can be replaced until then.
    */
   isBeginning(id: GroupId): boolean {
     return this.#beginning.has(id)

@@ -50,7 +50,7 @@ export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly open: OpenRequests
   /** Sends a request to the system group's current leader. */
   readonly ask: (request: Request, reply: (response: Response) => void) => void
-  /** Requests another iteration of the node's event loop. */
+  /** Schedules a call of `runIteration`. */
   readonly wake: () => void
 }
 
@@ -176,8 +176,7 @@ export class Partitions {
     if (this.#isDeleted(id)) return partitionDeleted(id)
     // The code `unsupported` makes the client reload the partition map.
     if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
-    // Other nodes may know a recently created partition that this one does not. The code `not-leader` makes clients try
-    // them.
+    // The partition may be too new for this node to know. The code `not-leader` makes the client try other nodes.
     const message = `asked for group ${id}, which this node does not have`
     return errorResponse('not-leader', message, { retryable: true, retryAfterMs: 20 })
   }
@@ -287,17 +286,17 @@ export class Partitions {
     const isCurrent = this.#known.has(id)
     if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
       return this.#forwarder.send(id, request, timeoutMs, open)
-    // Refuse a request for a partition that no longer exists. Also refuse an eventual read, because a local replica
-    // that was moved away would serve stale rows forever. Other requests need the leader, to which the local group
-    // redirects them.
+    // The request cannot be forwarded. Refuse it if the partition no longer exists. Also refuse an eventually
+    // consistent read, because this node's leftover replica gets no updates and would serve stale rows forever. Any
+    // other request is passed to the local replica, which redirects it to the leader.
     const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
     if (isRefused) this.#dependencies.open.finish(open, this.notHostedError(id))
     return isRefused
   }
 
   /**
-   * Whether a request to a partition that has since been split must still be forwarded to its nodes. A write may be a
-   * retry, and only the nodes that still hold the old partition know the outcome of the first attempt.
+   * Whether to forward a request to a partition that a split has already replaced. Writes are still forwarded, because
+   * a write may be a retry, and only the old partition knows the outcome of the first attempt.
    */
   #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
     return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#forwarder.canReach(id)
@@ -311,8 +310,8 @@ export class Partitions {
   }
 
   /**
-   * Returns the local replica if it is usable. That excludes one that was moved away, which receives no updates, and one
-   * that is still joining, which may be empty.
+   * Returns this node's replica of a partition if it can serve requests. It cannot if the partition has moved to other
+   * nodes, or if this node is still joining it and may have no data yet.
    */
   localReplica(id: GroupId): Group | undefined {
     const { self, groups, system } = this.#dependencies
@@ -322,8 +321,9 @@ export class Partitions {
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
     if (found === undefined && group.stateMachine.ownedRange.isSealed) return group
-    // Use the replica only if it is a voter and either knows a leader or is named in the partition map. A replica that
-    // was unreachable while the partition moved away still considers itself a voter, and never learns of a later split.
+    // Being a voter is not enough: the replica must also know a leader or be listed in the partition map. If the
+    // partition moved away while this node was unreachable, the replica still believes that it is a voter, but gets no
+    // more updates.
     const isKept =
       isVoter &&
       (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
@@ -382,8 +382,8 @@ export class Partitions {
   }
 
   /**
-   * Hosts the partitions from which this one was split, if this node still has their data. A node that missed the entry
-   * that froze a parent for the split can learn of it only from a majority of that parent's replicas.
+   * Keeps a partition's ancestors (the partitions it was split from) running, if this node still has their data. A node
+   * that missed a split must first catch up on the parent's log, which needs a majority of the parent's replicas.
    */
   #hostParents({ keyspace, map, partition: { parents = [] } }: LocatedPartition): void {
     const { groups, isKnown } = this.#dependencies
@@ -400,9 +400,9 @@ export class Partitions {
     const { self, groups, isKnown } = this.#dependencies
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
-    // Also host a partition that the map no longer assigns to this node, if the node has its data or hosts its parent.
-    // The map changes before the Raft membership does, so this node may still be a voter in the partition, or may have
-    // inherited a vote from the parent in a split.
+    // Also host a partition that the map does not assign to this node, if the node has its data or hosts its parent.
+    // The Raft membership lags behind the map, so this node may still be a voter, either from before a move or because
+    // a split copied the parent's voters.
     return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 
@@ -411,8 +411,8 @@ export class Partitions {
     if (this.#isDeleted(id)) return
     assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
-    // Only the initial members of a partition that was not created by a split start with a list of voters. On any other
-    // node, the voters come from the table copied from the parent, or from the other replicas.
+    // Set the initial voters only on the founding members of a brand-new partition. A partition created by a split
+    // reads its voters from its copied table, and a node that joins later learns them from the other replicas.
     const voters = founders.includes(self) && parents === undefined ? founders : []
     let group: Group
     try {

@@ -19,16 +19,16 @@ interface PlannerDependencies {
   /** Nodes that are about to leave the cluster. */
   readonly isLeaving: (node: NodeId) => boolean
   /**
-   * Returns an updated partition map that marks old partitions as gone once they have been split and are no longer
-   * needed. Returns undefined if there are none; see `RetiredPartitions`.
+   * Returns a copy of the map in which the no longer needed parents of finished splits are marked as gone. Returns
+   * undefined if there is nothing to mark; see `RetiredPartitions`.
    */
   readonly withoutUnneeded: (map: PartitionMap) => PartitionMap | undefined
 }
 
 /**
- * Runs on the system group's leader. Creates the partitions of new split keyspaces, and replaces nodes that have left.
- * Each decision is one commit that fails if any data behind the decision has changed, so a deposed leader changes
- * nothing.
+ * Assigns partitions to nodes: creates the partitions of newly partitioned keyspaces, and reassigns the replicas of
+ * nodes that have left. It runs on the system group's leader. Each decision is a conditional commit that fails if its
+ * inputs have changed, so a deposed leader cannot apply a stale plan.
  */
 export class Planner {
   readonly #dependencies: PlannerDependencies

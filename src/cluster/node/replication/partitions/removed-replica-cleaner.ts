@@ -21,8 +21,9 @@ interface Removal {
 }
 
 /**
- * Frees the rows of partitions that have moved away from this node. It waits until every member's durable table records
- * the removal. Before that, a restarting member could need this replica for a majority.
+ * Deletes this node's data of partitions that have moved to other nodes. It waits until every remaining member has
+ * persisted this replica's removal. Until then, a member could restart with the old membership and need this replica's
+ * vote.
  */
 export class RemovedReplicaCleaner {
   readonly #dependencies: RemovedReplicaCleanerDependencies

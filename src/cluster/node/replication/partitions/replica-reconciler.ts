@@ -30,9 +30,9 @@ export interface ReplicaReconcilerDependencies {
 }
 
 /**
- * Runs on each partition's leader. Moves the partition's replicas to the nodes that the partition map lists, then
- * transfers leadership to the first of them once it has been healthy for a while. Only the map defines the target, so
- * this converges.
+ * Reconciles each partition that this node leads with the partition map. It moves the replicas to the nodes that the
+ * map lists, and then transfers leadership to the first listed node once that node has been healthy for a while. Every
+ * leader works toward the same map, so the process converges.
  */
 export class ReplicaReconciler {
   readonly #dependencies: ReplicaReconcilerDependencies
@@ -70,8 +70,8 @@ export class ReplicaReconciler {
   }
 
   /**
-   * Transfers leadership if this leader is to be removed, once per term, and returns whether it did. A leader that
-   * removed itself would leave the partition leaderless for an election timeout.
+   * Transfers leadership if this node is to be removed from the partition, and returns whether it did. It tries once
+   * per term. If the leader removed itself instead, the partition would have no leader for an election timeout.
    */
   #handsOver(group: Group, members: readonly NodeId[]): boolean {
     const { id, raft } = group

@@ -9,8 +9,8 @@ import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 const POLL_INTERVAL_MS = 5_000
 /**
- * How long a split partition is kept after all the partitions that replace it have started, so that clients can still
- * learn the outcomes of their writes to it. Later retries get the error `unknown`.
+ * After a split, how long the old partition is kept once all the new ones have started. During this time, a client that
+ * retries a write can still learn its outcome. Later retries fail with the outcome `unknown`.
  */
 const RETENTION_MS = 15_000
 
@@ -51,8 +51,8 @@ export class RetiredPartitions {
   }
 
   /**
-   * Returns an updated partition map that marks old partitions as gone once they have been split and are no longer
-   * needed. Returns undefined if there are none.
+   * Returns a copy of the map in which the no longer needed parents of finished splits are marked as gone. Returns
+   * undefined if there is nothing to mark.
    */
   withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
     if (this.#unneededMs.size === 0) return undefined

@@ -9,7 +9,7 @@ test('a program may end right after a split: the partitions are made when the ne
   const first = await open({ directory })
   await first.createKeyspace('orders', { split: 'range', at: ['m'] })
   const keys = Array.from({ length: 40 }, (_, i) => `a${i + 10}`)
-  // Enough data that the copy takes several steps.
+  // Write enough data that the split needs several steps to copy the rows.
   await Promise.all(keys.map((key) => first.keyspace('orders').put(key, 'x'.repeat(100_000))))
   await first.splitKeyspace('orders', { at: 'a30' })
   await first.close()

@@ -14,7 +14,7 @@ test('nodes that lose each other for long right after a split make its partition
   // Write the split directly to the partition map, skipping the planning phase, so that the test controls its timing.
   const map = decodeMap((await dure.store.get(partitionsKey('orders'))).value!)!
   await dure.store.put(partitionsKey('orders'), encodeMap(splitPartition(map, { at: 'c' }, groupId(2))))
-  // All nodes know of the split, but the partition is not sealed yet.
+  // Wait until all nodes know of the split, but the partition is not yet sealed (closed to writes).
   await cluster.sleep(12)
   await cluster.partition([[1], [2], [3]])
   await cluster.sleep(40_000)

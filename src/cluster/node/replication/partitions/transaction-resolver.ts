@@ -33,10 +33,7 @@ import type { GroupStores } from './group-stores.ts'
  */
 const WAIT_MS_MAX = 500
 const REMEMBERED_MS = 60_000
-/**
- * How long the record of a finished transaction's outcome is kept for late requests. No request is in flight for
- * longer.
- */
+/** How long a finished transaction's outcome is kept for delayed requests. No request stays in flight this long. */
 const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
@@ -51,9 +48,9 @@ interface FoundIntent {
 }
 
 /**
- * Commits or discards the intents (provisional writes) of cross-partition transactions, according to the outcome
- * recorded in each transaction's home partition. Clients only say which record to read, so one user cannot change the
- * outcome of another's transaction. See `cluster/client/partitions/DESIGN.md`.
+ * Commits or discards the intents (provisional writes) of cross-partition transactions, according to each transaction's
+ * stored commit decision. The node reads that decision itself instead of trusting the client, so one user cannot change
+ * the outcome of another's transaction. See `cluster/client/partitions/DESIGN.md`.
  */
 export class TransactionResolver {
   readonly #runtime: Runtime
@@ -96,9 +93,9 @@ export class TransactionResolver {
       await this.#endAt(group, key, place, record)
       return true
     }
-    // Make the client read again if the intent (the provisional write) has changed since the client saw it. The
-    // transaction may have committed even though its record is missing or says "aborted": a commit record is deleted
-    // after its intents are applied, and a late abort may then write an abort record in its place.
+    // A missing or "aborted" record does not prove that the transaction did not commit. The commit record is deleted
+    // once the intents (provisional writes) are applied, and a late abort can then write a new record. So check the
+    // intent itself: if it has changed since the client saw it, the client must read again.
     const now = await this.#intentOn(group, key)
     if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
     return now?.version !== version
@@ -144,8 +141,8 @@ export class TransactionResolver {
   }
 
   /**
-   * Resolves a transaction in one key's partition. The caller does not wait for other partitions, which may have no
-   * leader.
+   * Applies or discards a transaction's writes in the partition of `key`. Its other partitions are handled in the
+   * background, so that a partition without a leader does not block the caller.
    */
   async #endAt(
     group: GroupId,

@@ -38,9 +38,10 @@ export class AbandonedGroups {
   }
 
   /**
-   * Checks whether a keyspace has data in an abandoned replication group. Call it before hosting the keyspace. True
-   * means that the keyspace is being moved back to that group: do not host it, and ask again later. If the new group
-   * has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
+   * Recovers a keyspace whose data an earlier release left in an abandoned replication group. Call it before hosting
+   * the keyspace. Returns true if the keyspace is being reassigned to that old group; the caller must then not host it
+   * yet, and must call again later. If the current group already has writes or other replicas, the old keys are only
+   * recorded for `dure keyspace lost`.
    */
   reclaim(name: string, { placement, version }: PlacementRow): boolean {
     const { self, options, ask, restore } = this.#dependencies

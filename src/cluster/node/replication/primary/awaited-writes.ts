@@ -12,8 +12,8 @@ interface AwaitedWrite {
 }
 
 /**
- * Holds the responses to writes that request more replicas than their keyspace's setting, until enough replicas have
- * them. A write that times out has the outcome `unknown`.
+ * Delays the response to a write that asks for more acknowledgements than its keyspace requires, until enough replicas
+ * have stored it. If that does not happen in time, the write fails with the outcome `unknown`.
  */
 export class AwaitedWrites {
   readonly #open: OpenRequests
@@ -41,8 +41,8 @@ export class AwaitedWrites {
   }
 
   /**
-   * Responds to the waiting writes that can now be decided. Call it when replicas may have received more of the log, or
-   * when this node is no longer the primary.
+   * Responds to the waiting writes that enough replicas now have. Call it whenever replication may have progressed. If
+   * this node is no longer the primary, the writes keep waiting until they time out.
    */
   poll(): void {
     if (this.#waiting.length === 0) return

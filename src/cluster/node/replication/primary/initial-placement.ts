@@ -25,9 +25,9 @@ const lastGroupKey = placementKey('')
 export const historyOf = (clusterId: string): number => checksum(utf8(clusterId))
 
 /**
- * Builds the placement (replicas, primary and epoch) of a keyspace that keeps its data in a restored or recovered
- * cluster, on nodes that all hold the same log. No start index is recorded for the new epoch, so no replica discards
- * writes for disagreeing with a primary of the old cluster.
+ * Builds a keyspace's placement (replicas, primary and epoch) after a restore or recovery. All nodes in `copies` must
+ * hold the same log. The new epoch gets no start index, which turns off the divergence check, so no replica discards
+ * writes that a primary of the old cluster lacked.
  */
 export function placementInNewCluster(
   placement: PrimaryPlacement,
@@ -68,8 +68,8 @@ export function placeNewKeyspaces(
   const [name, settings] = entry
   const { version } = system.stateMachine.get(placementKey(name))
   const former = primaries.placementOf(name)
-  // Keep the existing replication group, with this node as its only replica. Earlier releases recovered a single node
-  // without updating the keyspace's placement row, so the row still names the old cluster.
+  // An earlier release recovered this node as a one-node cluster, but left the keyspace's placement row naming the old
+  // cluster. Update the row, and keep the existing replication group so that its data stays available.
   if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {
     const placement = placementInNewCluster(former, { clusterId: options.clusterId, copies: members })
     return writePlacement(ask, { name, placement, version }, () => {})

@@ -28,7 +28,7 @@ import {
 import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
 const POLL_INTERVAL_MS = 250
-/** A primary steps down after its node has heard no leader of the system group for this long. */
+/** A primary steps down if its node has not heard from a leader of the system group (Raft group 0) for this long. */
 const WITHOUT_STORE_MS_MAX = 2_000
 
 interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
@@ -54,8 +54,8 @@ export class Primaries {
    */
   readonly #reclaiming = new Set<string>()
   /**
-   * The keyspaces whose replica this node has dropped since it started. A process can host a replication group only
-   * once, so these are never moved back to an earlier group.
+   * The keyspaces whose replica this process has stopped hosting. They are never reassigned to an abandoned replication
+   * group (see `AbandonedGroups`), because a process cannot host the same group twice.
    */
   readonly #dropped = new Set<string>()
   #revision = -1
@@ -124,7 +124,7 @@ export class Primaries {
     this.#dependencies.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
     this.#revision = this.#map.revision
-    // A deleted keyspace has no settings any more, and may still have a replica here.
+    // Include the hosted replicas, because a deleted keyspace has no settings but its replica must still be stopped.
     for (const name of new Set([...this.#map.settings.keys(), ...this.#replicas.keys()])) this.#follow(name)
     if (this.#map.settings.size > 0) this.#poll()
   }

@@ -27,7 +27,7 @@ import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /** A replica that has been silent for this long no longer blocks writes. */
 const SILENT_MS_MAX = 1_000
-/** For how many recent epochs (terms of a primary) the placement row records the starting log index. */
+/** The number of recent epochs (terms of a primary) whose starting log index is kept in the placement row. */
 const BEGINNINGS_MAX = 64
 /** With `acknowledge: 1`, a replica that lags by at most this many entries counts as caught up. */
 const LAG_ENTRIES_MAX = 1_000
@@ -207,7 +207,7 @@ export class PrimaryReplica {
     const { epoch } = row.placement
     if (raft.role === 'leader') {
       if (epoch > raft.term) this.#group.appoint({ type: 'resign' })
-      // Ignore a stale row: this node has not yet applied this primary's latest write to the placement row.
+      // Ignore a stale placement row. The local replica of the system group can lag behind this primary's own update.
       else if (epoch < raft.term || row.version === this.#change?.version) return
     }
     this.#change = undefined
@@ -250,7 +250,8 @@ export class PrimaryReplica {
     const { groups, options } = this.#dependencies
     const dependencies = {
       ...this.#dependencies,
-      // The simulator's observer is not passed to this group, because its invariants assume majority quorums.
+      // Replace the node's observer. In simulations it checks invariants that assume majority quorums, which a
+      // primary-replica keyspace does not always use.
       observer: { stepped: () => this.#awaited.poll() },
       wake: () => groups.wake(found.id),
       wantsTerm: () => this.#claim(),
@@ -401,8 +402,8 @@ export class PrimaryReplica {
       const inStep = nextInSyncReplicas({
         self,
         copies,
-        // Drop all removed nodes from the in-sync set at once, because a set that still has one may be unable to
-        // commit. `nextInSyncReplicas` drops one node per call, so pass it only one of them.
+        // All removed nodes must leave the in-sync set in one change, because a set that contains one may be unable to
+        // commit. `nextInSyncReplicas` drops only one node per call, so filter out all but one removed node here.
         inStep: [
           ...survivors,
           ...placement.inStep

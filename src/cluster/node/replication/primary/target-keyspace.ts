@@ -50,9 +50,8 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
 function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): string | undefined {
   const { comparisons, ranges = [], operations } = command
   const keys = [...operations, ...comparisons].map(({ key }) => key)
-  // Choose the keyspace by the commit's keys, ignoring its ranges at first. A commit that creates a keyspace uses a
-  // range comparison to check that the keyspace is empty. That commit must not be routed to the keyspace, even if the
-  // keyspace already exists.
+  // Ignore range comparisons when deciding whether the commit targets a primary-replica keyspace. The commit that
+  // creates a keyspace compares that keyspace's range to check that it is empty, but must go to the system group.
   if (theOnlyOne(keys, primaries) === undefined) return undefined
   const name = theOnlyOne([...keys, ...ranges.map(({ from }) => from)], primaries)!
   if (comparisons.length + ranges.length > 0) {

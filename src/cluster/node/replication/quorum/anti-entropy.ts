@@ -40,7 +40,7 @@ export interface Difference {
   readonly stale: NodeId
 }
 
-/** The number of replicas that differed, and a sample of them. */
+/** Counts the differences between replicas that anti-entropy found, and keeps a sample of them. */
 export class Differences {
   count = 0
   readonly named: Difference[] = []

@@ -19,8 +19,8 @@ interface ClusterClockDependencies {
 }
 
 /**
- * Issues write timestamps from the median of the clocks of all responding nodes. So a node whose own clock is hours off
- * neither wins nor loses every conflict.
+ * Issues last-writer-wins timestamps from the median of the nodes' clocks. With local clocks, a node whose clock is
+ * wrong would win or lose every write conflict.
  */
 export class ClusterClock {
   readonly #dependencies: ClusterClockDependencies
@@ -48,9 +48,8 @@ export class ClusterClock {
   }
 
   /**
-   * Issues a write timestamp that exceeds both `newerThan` and every timestamp that this node has issued or seen. Each
-   * member issues only timestamps with its own remainder modulo (member count + 1), so a timestamp identifies one
-   * write.
+   * Issues a write timestamp that is greater than `newerThan` and than every timestamp that this node has issued or
+   * seen. No two members issue the same timestamp, because each uses a different remainder modulo (member count + 1).
    */
   stamp(newerThan = 0): number {
     this.sees(newerThan)
@@ -97,8 +96,8 @@ export class ClusterClock {
     let missing = others.length
     const median = (): number => {
       found.sort((left, right) => left - right)
-      // With an even number of clocks, take the lower of the middle two. Timestamps from a clock that is ahead would
-      // win against all later writes on other nodes.
+      // With an even number of clocks, take the lower of the middle two. A fast clock is the greater risk, because a
+      // write with a future timestamp wins against later writes.
       return found[(found.length - 1) >> 1]!
     }
     // Let waiting writes proceed after a short time even if a node has not reported its clock, since it may have
@@ -111,7 +110,8 @@ export class ClusterClock {
       for (const go of waiting) go()
     })
     const done = (): void => {
-      // It takes three clocks to outvote a wrong one. For an unreachable node, use the previous median as its sample.
+      // A median needs three samples to outvote one wrong clock, so fill in for unreachable nodes with the previous
+      // median.
       const last = this.#aheadOfMonotonicMs
       while (last !== undefined && others.length >= 2 && found.length < 3) found.push(last)
       this.#aheadOfMonotonicMs = median()

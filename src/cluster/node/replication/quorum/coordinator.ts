@@ -153,8 +153,8 @@ export class Coordinator {
       const plan = {
         homes: [self, ...homes.filter((node) => node !== self)],
         substitutes: substitutes.filter((node) => node !== self),
-        // Only nodes in the key's preference list count towards `acknowledge`, so wait for one more if this node is not
-        // in it.
+        // If this node is not in the key's preference list, its own write does not count towards `acknowledge`, so one
+        // more acknowledgement is needed.
         needed: acknowledge > 0 && !homes.includes(self) ? needed + 1 : needed,
       }
       rounds.write(
@@ -202,8 +202,8 @@ export class Coordinator {
       homes,
       substitutes,
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
-      // How many nodes may fail to respond. While replicas move after a membership change, none may, because a member
-      // that left may have held one of the write's replicas.
+      // The number of unresponsive nodes that the read tolerates. It is 0 during rebalancing, because one replica of
+      // the write may already have left with a departed member.
       silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
     this.#dependencies.rounds.readInSession(key, plan, ended)
@@ -228,8 +228,8 @@ export class Coordinator {
     const before = preferenceLists.before(key, settings.copies)
     // Among equally reachable nodes, prefer the owners from before a membership change, which certainly have the key.
     const owners = [...new Set([...before, ...now])].sort(byNearness)
-    // During a membership change there are more owners, but no more of them may fail to respond than usual. The
-    // responses then include a quorum of the old owners and a quorum of the new owners.
+    // During a membership change, both the key's old and new owners are contacted, but the number of tolerated failures
+    // stays the same. That guarantees a quorum among the old owners and a quorum among the new ones.
     const needed = Math.min(required || usual, now.length)
     const enough = required > 0 || quorumsOverlap(settings) ? owners.length - (now.length - needed) : needed
     const others =

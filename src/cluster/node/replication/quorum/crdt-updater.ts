@@ -47,8 +47,8 @@ export class CrdtUpdater {
   }
 
   /**
-   * Switches to a new CRDT actor ID. Called when this node has dropped replicas: it may no longer know the changes that
-   * it made under the old ID, so it must not continue from them.
+   * Switches to a new CRDT actor ID after this node has dropped rows. An actor must know all its earlier changes, and
+   * the dropped rows may have held some of them.
    */
   forgot(): void {
     this.#actor = this.#newActor()

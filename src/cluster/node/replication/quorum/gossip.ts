@@ -30,8 +30,9 @@ export interface MemberLiveness {
 }
 
 /**
- * Runs SWIM while the cluster has a leaderless keyspace. A node thus detects failed peers before a request has to wait
- * for them, and runs anti-entropy with a returning peer even if it never sent it a request.
+ * Runs the SWIM gossip protocol while the cluster has a leaderless keyspace. Gossip lets a node notice, without sending
+ * any request, that a peer has failed or recovered. Requests then skip a failed peer, and anti-entropy starts when the
+ * peer returns.
  */
 export class Gossip {
   readonly #dependencies: GossipDependencies

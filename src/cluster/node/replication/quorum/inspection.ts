@@ -21,7 +21,7 @@ const NAMED_MAX = 100
 
 /** The response to `dure keyspace repair`. */
 export interface KeyspaceRepair {
-  /** The number of replicas replaced by newer ones, in this run and by background repair since the last request. */
+  /** The number of stale values that were replaced, by this run and by background repair since the last report. */
   readonly repaired: number
   /** A sample of the keys whose replicas differed. */
   readonly differences: readonly { readonly key: string; readonly newest: number; readonly stale: number }[]
@@ -47,7 +47,7 @@ export interface KeyLocation {
 export interface KeyspaceDistribution {
   readonly nodes: readonly { readonly node: number; readonly keys: number; readonly bytes: number }[]
   readonly away: readonly number[]
-  /** The fraction of all replicas that an additional node would take over. */
+  /** The fraction of the stored data that would move if one more node were added. */
   readonly movedByOneMore: number
 }
 

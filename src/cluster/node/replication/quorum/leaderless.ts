@@ -265,7 +265,7 @@ export class Leaderless {
     return errorResponse('unsupported', unsupported(from, settings, 'a watch').message)
   }
 
-  /** Drops some of this node's replicas of a keyspace that is being removed, and reports whether there were any. */
+  /** Deletes one batch of this node's rows of a keyspace that is being removed, and reports whether there were any. */
   dropReplicas(keyspace: string, done: (hadRows: boolean) => void): void {
     this.#changes.forgot()
     this.#replicaTable.dropSome(keyspace, done)
@@ -349,7 +349,8 @@ export class Leaderless {
           )
         }
         for (const { version } of request.rows) this.#clock.sees(version)
-        // Respond with the stored value only if it differs from the value that was sent. Usually they are the same.
+        // For each key, return the stored value only if it differs from the one just sent. In the usual case they are
+        // the same, and an empty row is returned.
         return replicaTable.write(request.rows, () =>
           rows(
             request.rows.map((sent) => {

@@ -15,9 +15,9 @@ interface PreferenceListsDependencies {
 }
 
 /**
- * Computes each key's preference list (the nodes that store it) by consistent hashing, with `dure/placement` over the
- * member IDs '1', '2' …. Nodes that know the same members therefore agree. After a membership change, the owners in the
- * last fully replicated hash ring are used as well.
+ * Computes each key's preference list (the nodes that store it) by consistent hashing over the member IDs, using
+ * `dure/placement`. Nodes that know the same members compute the same lists. While data is moving after a membership
+ * change, the key's owners on the previous hash ring are used as well.
  */
 export class PreferenceLists {
   readonly #dependencies: PreferenceListsDependencies
@@ -71,7 +71,7 @@ export class PreferenceLists {
     return most
   }
 
-  /** The ring's members as one string; '' while a joining node does not know them yet. */
+  /** The IDs of the hash ring's members, as in '1,2,3'. Empty while a joining node does not know them yet. */
   get names(): string {
     if (this.members.length === 0) return ''
     this.#current()
@@ -106,8 +106,7 @@ export class PreferenceLists {
   }
 
   /**
-   * Whether a leaving member is on neither the current ring nor an earlier ring that is still in use. From then on it
-   * accepts no replicas.
+   * Whether a leaving member has been taken off every hash ring that is still in use. It then accepts no more writes.
    */
   isRetired(node: NodeId): boolean {
     const { leaving } = this.#dependencies.keyspaces.leavingMembers
@@ -153,7 +152,7 @@ export class PreferenceLists {
     return slotsOwnedIn([this.#current(), ...this.#earlier.values()], nodes, copies)
   }
 
-  /** The fraction of all replicas that an additional node would take over. */
+  /** Computes the fraction of the stored data that would move if one more node were added. */
   movedByOneMore(copies: number, done: (part: number) => void): void {
     const before = this.#current()
     const names = before.nodes.map(({ name }) => name)

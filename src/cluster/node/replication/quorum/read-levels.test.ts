@@ -161,7 +161,7 @@ test('a put replaces only the siblings that its writer saw, and their number is 
   await expect(carts.put('b', 0, { replaces: all })).rejects.toThrow('the entry of another key')
   const swollen = { ...all, context: all.context + ',1.a:1'.repeat(2_000) }
   await expect(carts.put('a', 0, { replaces: swollen })).rejects.toThrow('names 2032 siblings')
-  // Two clients take turns, and neither sees the other's last write.
+  // Two clients write alternately, each with a causal context that does not include the other's latest write.
   const seen = [all, all]
   for (let i = 100; i < 140; i++) {
     await carts.put('a', i, { replaces: seen[i % 2]! })

@@ -9,8 +9,8 @@ import { headRow } from './replica-codec.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
 /**
- * Delay before anti-entropy runs after this node starts or an unreachable node recovers. Usually few writes were
- * missed.
+ * The delay before anti-entropy runs after this node starts, or after an unreachable node recovers. Usually only a few
+ * writes need repair then.
  */
 const SOON_MS = 500
 /** Maximum number of hash ring slots whose rows are transferred in one step of a hinted handoff. */
@@ -25,7 +25,7 @@ interface RepairSchedulerDependencies {
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly antiEntropy: AntiEntropy
-  /** Called when this node has dropped replicas. */
+  /** Called when this node deletes rows that it has handed off to their owners. */
   readonly forgot: () => void
   /** Called when anti-entropy has completed with every node. */
   readonly compared: () => void
@@ -38,8 +38,8 @@ export interface Repair {
 }
 
 /**
- * Schedules repair. This node runs anti-entropy with the others, and hands off the rows that it holds for nodes that
- * were unreachable. It keeps no record of which node missed what.
+ * Schedules the repair of leaderless keyspaces: anti-entropy with the other nodes, and hinted handoff of the rows that
+ * this node stored for unreachable nodes. It does not track which node missed which write.
  */
 export class RepairScheduler {
   readonly #dependencies: RepairSchedulerDependencies

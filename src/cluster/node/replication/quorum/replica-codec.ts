@@ -5,7 +5,7 @@ import { type Version, versionFromNumber } from '../../../../ports/key-value/ver
 import type { MergingType } from '../../../../protocols/quorum/merging.ts'
 import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 
-/** The stored codes in a replica's first byte. They must never change. */
+/** The type codes in the first byte of an encoded value. They are stored on disk, so they must never change. */
 const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4 } as const
 const KIND_MAX = kinds.siblings
 const merging: readonly (MergingType | undefined)[] = [undefined, undefined, 'counter', 'set', 'siblings']
@@ -17,8 +17,9 @@ const MERGING_HEAD_BYTES = 7
 const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEAD_BYTES : MERGING_HEAD_BYTES)
 
 /**
- * Encodes a replica for the wire and for storage. The timestamp is the row's version. The value starts with the kind
- * (one byte), the writer (two bytes) and, for a CRDT, the checksum of its state (four bytes).
+ * Encodes a leaderless keyspace's value as a row, for the wire and for storage. The write timestamp becomes the row's
+ * version. The row's value has a header: the type code (one byte), the writing node (two bytes) and, for a CRDT, the
+ * checksum of its state (four bytes).
  */
 export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: ReplicaValue): StoredRow {
   const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]

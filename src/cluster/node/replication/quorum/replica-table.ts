@@ -32,7 +32,7 @@ interface ReplicaTableDependencies {
 }
 
 const ONLY_TERM = term(1)
-/** The stored codes in a log entry's first byte. They must never change. */
+/** The operation codes in the first byte of a log entry. They are stored on disk, so they must never change. */
 const MERGE = 1
 const DROP = 2
 const DROPPED_ROWS_MAX = 500
@@ -40,10 +40,10 @@ const SLAB_BYTES = 1_024
 const REFERENCE_FROM_BYTES = 4_096
 
 /**
- * This node's replicas of leaderless keyspaces.
+ * Stores this node's rows of leaderless keyspaces.
  *
- * A write goes to the node's log first, and into the table after the sync. So a read never returns what a crash could
- * undo. Replicas merge idempotently, so replaying entries after a restart changes nothing.
+ * A write goes to the node's log first, and reaches the table only after the log is synced, so a read never returns
+ * data that a crash could lose. Merging a write is idempotent, so the log can safely be replayed after a restart.
  */
 export class ReplicaTable {
   readonly #dependencies: ReplicaTableDependencies
@@ -83,7 +83,7 @@ export class ReplicaTable {
     return mergeReplicaValues(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
   }
 
-  /** The replicas in key order, including tombstones. */
+  /** Yields this node's rows in a range, in key order, including tombstones. */
   *scan(from: Uint8Array, to: Uint8Array | undefined, isReverse = false): Iterable<StoredRow> {
     const end = to === undefined ? userSpaceEnd : userRowKey(to)
     for (const row of this.#table.scan(userRowKey(from), end, isReverse)) yield storedRow(row)
@@ -118,7 +118,7 @@ export class ReplicaTable {
     return found
   }
 
-  /** The replicas of a keyspace in one slot of the ring. */
+  /** Yields this node's rows of a keyspace whose keys hash to one slot of the hash ring. */
   *inSlot(keyspace: string, slot: number): Iterable<StoredRow> {
     const from = slotKey(slot, utf8(`${keyspace}\0`))
     for (const { key } of this.#table.scan(from, prefixEnd(from))) {
@@ -155,14 +155,14 @@ export class ReplicaTable {
     else inFlight.writes--
   }
 
-  /** Drops replicas, unless they have been superseded by newer writes. */
+  /** Deletes the given rows from this node, except those that a newer write has replaced meanwhile. */
   drop(rows: readonly StoredRow[], done: () => void): void {
     this.#append(DROP, rows.map(headRow), done)
   }
 
   /** Drops one batch of a keyspace's rows from this node, including tombstones. Reports whether there were any. */
   dropSome(keyspace: string, done: (hadRows: boolean) => void): void {
-    // First write an empty log entry, which completes only after the writes that are already in flight to the disk.
+    // Append an empty log entry as a barrier, so that the scan below sees all writes that are already in flight.
     this.drop([], () => {
       const from = utf8(`${keyspace}\0`)
       const rows: StoredRow[] = []

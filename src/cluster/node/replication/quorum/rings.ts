@@ -30,8 +30,8 @@ export class Rings {
     if (waiting.push(again) > 1) return
     const placement = placementOf(names)
     const kept = Math.min(copies, placement.nodes.length)
-    // Take every step even if another simulated node in this process has already computed and cached the ring.
-    // Otherwise a simulation's timing would depend on the cache, and not only on its seed.
+    // Always run the full number of steps, even if the ring is already cached. Simulated nodes share the cache, and a
+    // simulation's timing must depend only on its seed.
     let stepsLeft = kept * STEPS_PER_REPLICA
     const step = (): void => {
       if (this.#isClosed) return
@@ -49,7 +49,10 @@ export class Rings {
   }
 }
 
-/** The size of the ring cache. Membership changes often return to the same rings, and simulated nodes share them. */
+/**
+ * The maximum number of hash rings in the process-wide cache. The cache helps when a membership recurs, and when
+ * simulated nodes share a process.
+ */
 const RINGS_MAX = 32
 const rings = new Map<string, Placement>()
 

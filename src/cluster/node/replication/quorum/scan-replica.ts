@@ -2,7 +2,7 @@ import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** A page ends after this many bytes of rows, whatever its limit. */
+/** The maximum bytes of rows in a page, even if the requested row limit has not been reached. */
 const PAGE_BYTES_MAX = 512 << 10
 
 export interface ReplicaPage {
@@ -11,7 +11,7 @@ export interface ReplicaPage {
   readonly next: Uint8Array | undefined
 }
 
-/** One page of this node's replicas in key order, including tombstones. */
+/** Reads one page of this node's rows of a leaderless keyspace, in key order, including tombstones. */
 export function scanReplica(
   replicaTable: ReplicaTable,
   { from, to, isReverse, limit }: Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>,

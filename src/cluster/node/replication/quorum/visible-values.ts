@@ -1,7 +1,7 @@
 import { valuesOf } from '../../../../protocols/quorum/merging.ts'
 import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 
-/** The values that a reader sees of a replica: none, one, or several concurrent siblings. */
+/** Returns the values that a read sees for a stored key: none, one, or several concurrent values (siblings). */
 export function visibleValues(copy: ReplicaValue | undefined): readonly Uint8Array[] {
   if (copy?.value === undefined) return []
   return copy.type === undefined ? [copy.value] : valuesOf(copy.type, copy.value)

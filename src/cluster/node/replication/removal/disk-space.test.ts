@@ -39,7 +39,7 @@ test.concurrent.for([
     const first = await fill('first')
     expect(first).toBeGreaterThan(KEYS * VALUE_BYTES)
     await session((dure) => dure.deleteKeyspace('first', call))
-    // LMDB uses a freed page again only after one more commit, which a running node makes within seconds.
+    // Make one more commit, because LMDB reuses freed pages only after that. A running node would do so within seconds.
     await session((dure) => dure.store.put(utf8('other\0key'), utf8('1'), call))
     const second = await fill('second')
     expect(second).toBeLessThan(1.5 * first)

@@ -14,8 +14,9 @@ interface EraseDependencies {
 }
 
 /**
- * Frees the rows and the log of a group that is not hosted, and calls `done` once that is durable. The rows go first,
- * because the log must never start after the table's position. After a crash, both steps are repeated.
+ * Erases the table and the log of a Raft group that this node no longer runs, and calls `done` once that is durable.
+ * The table is erased first, because recovery treats a log that starts beyond the table's position as corrupt. After a
+ * crash, both steps are repeated.
  */
 export function eraseGroup(
   { runtime, log, tableOf, isClosed }: EraseDependencies,

@@ -29,8 +29,8 @@ import { nextCommit, startCommit } from './removal-commits.ts'
 
 const POLL_INTERVAL_MS = 100
 /**
- * The timeout of a request to one member. It is shorter than a client's attempt, so that the client learns which
- * members are silent instead of timing out.
+ * The timeout of a request to one member. It is shorter than the client's own timeout per attempt, so that this node
+ * has time to tell the client which members did not respond.
  */
 const MEMBER_MS_MAX = 700
 const COMMIT_MS_MAX = 2_000
@@ -55,7 +55,7 @@ interface KeyspaceRemovalsDependencies {
   readonly wake: () => void
   /** Stops hosting a partition. */
   readonly dropPartition: (id: GroupId) => void
-  /** Drops some of this node's leaderless replicas durably, and reports whether there were any. */
+  /** Durably deletes one batch of this node's rows of a leaderless keyspace, and reports whether there were any. */
   readonly dropReplicas: (keyspace: string, done: (hadRows: boolean) => void) => void
 }
 
@@ -76,7 +76,7 @@ interface Report {
   readonly isDone: boolean
 }
 
-/** Deletes keyspaces that were created with settings, and clears leaderless ones. See DESIGN.md. */
+/** Coordinates the deletion of explicitly created keyspaces, and the clearing of leaderless ones. See DESIGN.md. */
 export class KeyspaceRemovals {
   readonly #dependencies: KeyspaceRemovalsDependencies
   readonly #progress = new Map<string, Progress>()
@@ -183,8 +183,8 @@ export class KeyspaceRemovals {
   }
 
   /**
-   * Whether this node holds an unresolved transaction write (an intent) in another keyspace, whose outcome is recorded
-   * in a partition of keyspace `name`. That partition is then still needed.
+   * Whether the transaction records in keyspace `name` are still needed. They are if this node holds an unresolved
+   * write intent in another keyspace, and that transaction's commit decision is stored in a partition of `name`.
    */
   #needsRecordsOf(name: string): boolean {
     const { system, groups } = this.#dependencies

@@ -41,7 +41,7 @@ export function removalRefusal(
       : [...removals.keys()].find((found) => decidesIn(keyspaces, found, to, request))
   if (name === undefined) return undefined
   const message = describeRemoval(name, removals.get(name)!)
-  // Respond with `unsupported`, because a coordinator would interpret `unavailable` as a failure of this node.
+  // Respond with `unsupported`, because `unavailable` would make the requesting node conclude that this node is down.
   if (request.kind === 'replica') return errorResponse('unsupported', message)
   return errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 })
 }
@@ -65,8 +65,8 @@ function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
   if (!Buffer.from(buffer, byteOffset, length).includes(MAPS_PREFIX)) return false
   return operationsOf(request).some((operation) => {
     const name = keyspaceOfPartitionMap(operation.key)
-    // Skip a keyspace that has no partition map on this node. The map being written is then either the keyspace's
-    // first, or outdated, in which case the commit's version comparison fails anyway.
+    // No check is needed if this node has no partition map for the keyspace. Either the commit writes the keyspace's
+    // first map, or it is based on an outdated map and will fail its version comparison.
     if (operation.kind !== 'put' || name === undefined || !keyspaces.maps.has(name)) return false
     const map = decodeMap(operation.value)
     return map !== undefined && groupsOfMap(map).some((id) => keyspaces.isDeletedPartition(id))

@@ -121,7 +121,7 @@ export class Machine {
     return this.#table
   }
 
-  /** Drops rows behind the state machine's back, as if an older version had written the table. */
+  /** Deletes all rows with this key prefix directly from the table, to simulate a table written by an older version. */
   forget(inSpace: number): void {
     const rows = [...this.#table.scan(new Uint8Array([inSpace]), new Uint8Array([inSpace + 1]))]
     const changes = rows.map(({ key }) => ({ key, value: undefined }))
