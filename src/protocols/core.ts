@@ -34,7 +34,7 @@ export interface LeadershipView {
 
 /** A node of a consensus protocol that replicates a log of values. */
 export interface LogCore<Message, Saved> extends Core<Message, Saved> {
-  /** The node's current term, and whether it is the leader. Undefined for a Byzantine node. */
+  /** The node's current term, and whether it is the leader. Undefined for a deliberately faulty (Byzantine) node. */
   readonly standing?: LeadershipView
   /**
    * Proposes a value. Clients send it to all nodes and retry until it is decided. Nodes that cannot propose it ignore

@@ -90,7 +90,7 @@ export const workloads: readonly Workload[] = [
   reservations,
 ]
 
-/** Throws `invalid`, with the list of workloads, if the name is unknown. */
+/** Returns the workload with this name. If there is none, throws an `invalid` error that lists the workloads. */
 export function workloadNamed(name: string): Workload {
   // Some workloads can be selected by name but are not in `workloads`. `sql-session` is omitted because `session`
   // includes all of its checks. The remote workloads check the server side of the HTTP API, and have their own test.

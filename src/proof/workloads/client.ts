@@ -4,7 +4,7 @@ import type { Request } from './generator/generator.ts'
 import { Rows } from './rows.ts'
 import type { Answer, WorkerContext, WorkloadClient } from './workload.ts'
 
-/** A stateless client: one function executes each request on the rows of the run. */
+/** Creates a stateless workload client, which handles every request with one function over the test run's rows. */
 export function rowsClient(
   { store, runtime }: WorkerContext,
   prefix: string,

@@ -100,7 +100,9 @@ export class Rows {
     await this.#store.delete(this.#key(name), { ...this.#options, ifVersion })
   }
 
-  /** Atomically writes the rows, and deletes those without a value, unless a row that was read has changed. */
+  /**
+   * Applies `written` atomically, on condition that no row in `read` has changed. An undefined value deletes its row.
+   */
   async commit(
     read: ReadonlyMap<string, Row>,
     written: ReadonlyMap<string, RowValue | undefined>,
@@ -114,8 +116,8 @@ export class Rows {
   }
 
   /**
-   * The options for a store request, with the call's remaining time as the timeout. It is at least 1 ms, so that a late
-   * request still goes to the store, which determines its outcome.
+   * The options for a store request, with the call's remaining time as the timeout. The timeout is at least 1 ms, so
+   * that even after the deadline the request is sent, and the store reports its outcome.
    */
   get #options(): { readonly timeoutMs: number } {
     return { timeoutMs: Math.max(1, this.#deadlineMs - this.#runtime.clock.monotonicMs()) }

@@ -7,8 +7,8 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { PREPARE_TIMEOUT_MS, type Workload } from './workload.ts'
 
 /**
- * Defines the keyspace of one test run. If the store does not support this kind of keyspace, the run uses its default
- * kind and checks the same guarantees.
+ * Defines the keyspace of one test run. If the store does not support the replication mode in `settings`, the run falls
+ * back to an ordinary keyspace and still checks the same guarantees.
  */
 export function createRunKeyspace(name: string, prefix: string, settings: AnyKeyspaceSettings) {
   const keyspace = `${name}-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)

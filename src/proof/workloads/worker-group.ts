@@ -39,7 +39,8 @@ export class WorkerGroup {
       try {
         return await start()
       } catch (error) {
-        // Faults of the store are expected. If they never end, the final reads show that no work was done.
+        // Retry after store errors, which are expected under faults. If the worker never starts, the final check
+        // reports the unfinished work.
         if (!(error instanceof DureError) || error.code === 'invalid') throw error
         await pause(this.#runtime, RETRY_MS, signal)
       }

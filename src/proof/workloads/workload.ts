@@ -30,7 +30,10 @@ export interface Workload {
    * run.
    */
   readonly splits?: true
-  /** True if an acknowledged write may be on only one disk. The simulator then does not erase any node's data. */
+  /**
+   * True if the workload lets a write be acknowledged while only one disk holds it. The simulator then never erases a
+   * node's data.
+   */
   readonly trustsDisks?: true
   /** Creates the plan of one run. */
   plan(options: WorkloadOptions): WorkloadPlan
@@ -56,7 +59,7 @@ export interface WorkloadPlan {
    */
   open(worker: WorkerContext): WorkloadClient
   check(history: RecordedHistory, budget?: Budget): CheckResult
-  /** The minimum number of acknowledged calls, by function. A run with fewer has the verdict `unknown`. */
+  /** The minimum number of successful calls for each operation type. A run with fewer has the verdict `unknown`. */
   readonly atLeast: Readonly<Record<string, number>>
 }
 

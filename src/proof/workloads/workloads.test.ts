@@ -18,8 +18,8 @@ const CONVICTED_BY = [
   { seed: 6, withinMs: 15_000 },
 ]
 /**
- * The factor by which runs are lengthened for workloads that are slow to expose defects: those in which one lost
- * response blocks all waiters of a lock, or in which a defect shows only when a process is paused.
+ * The run-length multiplier for workloads that expose defects slowly. In those workloads, one lost response can block
+ * all waiters of a lock, or a defect shows only while a process is paused.
  */
 const PATIENCE = 10
 
@@ -83,7 +83,9 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   reservations: ['torn-commit'],
 }
 
-/** Milliseconds between calls, for workloads whose background work takes longer than the calls. */
+/**
+ * A longer interval between calls, in milliseconds, for workloads whose background work would otherwise fall behind.
+ */
 const unhurried: Readonly<Record<string, number>> = {
   topics: 20,
   'event-store': 10,
@@ -91,7 +93,10 @@ const unhurried: Readonly<Record<string, number>> = {
   indexes: 10,
 }
 
-/** The run length that these workloads need before some call is certain to have an unknown outcome. */
+/**
+ * Longer run times, in milliseconds, for workloads that make few calls. They ensure that at least one call has an
+ * unknown outcome.
+ */
 const fewCalls: Readonly<Record<string, number>> = {
   jobs: 15_000,
   schedules: 15_000,

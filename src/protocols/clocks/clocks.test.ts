@@ -6,7 +6,10 @@ import { VectorClock, type VectorTime } from './vector-clock.ts'
 
 const HOUR_MS = 3_600_000
 
-/** Three nodes. Each step is an event on one of them, which may be the receipt of an earlier event. */
+/**
+ * Generates event sequences on three nodes. If `heard` is set, the event is the receipt of a message sent at an earlier
+ * event.
+ */
 const histories = fc.array(fc.record({ node: fc.nat(2), heard: fc.option(fc.nat(30)) }), { maxLength: 30 })
 
 interface Stamped {
@@ -17,7 +20,10 @@ interface Stamped {
   readonly causes: ReadonlySet<number>
 }
 
-/** The wall clocks are up to 400 ms apart, and one of them runs backwards. */
+/**
+ * Replays the steps, and stamps each event with all three kinds of clock. The nodes' wall clocks are up to 400 ms
+ * apart, and one runs backwards.
+ */
 function play(steps: readonly { readonly node: number; readonly heard: number | null }[]): Stamped[] {
   const events: Stamped[] = []
   const nodes = [0, 1, 2].map((node) => ({

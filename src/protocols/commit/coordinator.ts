@@ -91,9 +91,9 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
   #timeout(): CommitEffect[] {
     if (isDecision(this.#stage)) return []
     if (this.#wasRestarted) return this.#return()
-    // The wait has timed out. If votes are missing, abort. If only pre-commit acknowledgements are missing, commit:
-    // three-phase commit assumes no network partition, so the silent participant has crashed, and learns the decision
-    // when it restarts.
+    // On a timeout, abort if votes are missing, but commit if only pre-commit acknowledgements are missing. Three-phase
+    // commit assumes that the network never partitions, so a silent participant must have crashed. It will learn the
+    // decision when it restarts.
     return this.#decide(this.#stage === 'pre-committed' ? 'committed' : 'aborted')
   }
 

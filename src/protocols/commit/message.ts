@@ -21,7 +21,7 @@ export type CommitMessage =
   /** Sent by a participant that takes over from a failed coordinator, to request the other participants' states. */
   | { readonly type: 'ask-stage'; readonly turn: number }
   | { readonly type: 'stage'; readonly turn: number; readonly stage: Stage }
-  /** A node that missed the decision requests it. */
+  /** Sent by a node that missed the commit or abort decision, to ask for it. */
   | { readonly type: 'ask-decision' }
 
 /** A node's durable state. */

@@ -27,12 +27,13 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   readonly #wasRestarted: boolean
   #stage: Stage
   /**
-   * The highest turn seen. A turn numbers the transaction's successive leaders, and messages of lower turns are
-   * ignored.
+   * The highest leader number seen, like a Raft term. It increases whenever a participant takes over as coordinator,
+   * and messages with a lower number are ignored.
    */
   #turn = 0
   /**
-   * The number of the last takeover (turn) that this participant led, and the states that the others reported to it.
+   * The leader number with which this participant last took over as coordinator. `#stages` holds the states that the
+   * other participants reported during that takeover.
    */
   #ownTurn = 0
   #stages = new Map<NodeId, Stage>()
@@ -75,8 +76,8 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
       case 'decision':
         return isDecision(this.#stage) ? [] : [this.#save(message.decision)]
       case 'ask-stage': {
-        // Ignore requests from a superseded leader. A restarted participant also stays silent unless it knows the
-        // decision, because it may have missed a takeover while it was down, so its state may be stale.
+        // Ignore requests from a superseded leader. After a restart, also stay silent unless the decision is known: a
+        // takeover during the downtime could have made this participant's state stale.
         if (message.turn < this.#turn || (this.#wasRestarted && !isDecision(this.#stage))) return []
         this.#turn = message.turn
         // A participant that has not voted yet aborts, so that it can never vote yes later.

@@ -5,8 +5,9 @@
 export type SeenState = Readonly<Record<string, readonly number[]>>
 
 /**
- * The changes that a replica has seen, including those since replaced or deleted. It stays small because each actor
- * numbers its changes consecutively; a gap closes when the lost delta or a full state arrives.
+ * The set of changes that a replica has seen, including those since replaced or deleted. Each actor (writer) numbers
+ * its changes consecutively, so the set needs only one counter per actor, plus any numbers received after a gap. A gap
+ * closes when the missing delta or a full state arrives.
  */
 export class CausalContext {
   readonly #upTo = new Map<string, number>()

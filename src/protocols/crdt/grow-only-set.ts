@@ -16,8 +16,8 @@ export class GrowOnlySet<Item extends Element = Element> {
   readonly #items = new Set<Item>()
 
   /**
-   * Specify the element type explicitly, as in `GrowOnlySet<string>`. Inferred from `items`, it would allow only those
-   * values.
+   * Creates a set with the given items. Specify the element type explicitly, as in `GrowOnlySet<string>`. It is not
+   * inferred from `items`, because the inferred literal type would allow no other values.
    */
   constructor(items: readonly NotInferred<Item>[] = []) {
     this.merge(items)

@@ -28,7 +28,10 @@ const anySteps = fc.array(
   { size: 'max', maxLength: 40 },
 )
 
-/** One map that holds every type, including nested maps, so that the laws are tested on all of them together. */
+/**
+ * Applies one operation to a map that holds every CRDT type, including nested maps, so that the merge laws are tested
+ * on all types together.
+ */
 function change(map: AddWinsMap, operation: Operation, item: number, time: number): MergeableState {
   switch (operation) {
     case 'add':

@@ -26,10 +26,10 @@ export interface PathNode {
 }
 
 /**
- * One replica of a value that several actors change concurrently. Each CRDT class (`Mergeable`) keeps its state in one.
+ * The state of one CRDT replica. Every CRDT class (`Mergeable`) is built on it.
  *
- * A merge keeps a change if both sides have it, or if the other side has never seen it. A change that the other side
- * has seen but no longer holds was replaced or deleted there.
+ * A merge keeps a change if both replicas hold it, or if one holds it and the other has never seen it. If a replica has
+ * seen a change but no longer holds it, the change was replaced or deleted there, so the merge drops it.
  */
 export class Replica {
   readonly #type: MergeableType
@@ -57,8 +57,8 @@ export class Replica {
   }
 
   /**
-   * Returns each actor's latest change at a path, sorted by actor. An actor's earlier change is still stored only if
-   * the delta that replaced it has not arrived.
+   * Returns the latest change of each actor (writer) at a path, sorted by actor. The path can also hold an actor's
+   * older change, if the delta that replaced it has not arrived yet.
    */
   latestAt(path: readonly Element[]): Change[] {
     const latest = new Map<string, Change>()
@@ -112,8 +112,9 @@ export class Replica {
     for (const [actor, [upTo = 0, ...beyond]] of Object.entries(state.seen)) {
       const ours = this.#byActor.get(actor)
       if (ours === undefined) continue
-      // Collect the sequence numbers that the other side has seen and that we may hold. For a delta, use its few
-      // numbers. A full state covers nearly all numbers, so filter our own changes instead.
+      // Find our changes that the other replica has seen, so as to drop those that it no longer holds. A delta lists
+      // its few sequence numbers in `beyond`. A full state also covers all numbers up to `upTo`, and filtering our own
+      // changes is cheaper than enumerating that range.
       const counts = upTo === 0 ? beyond : [...ours.keys()].filter((count) => count <= upTo).concat(beyond)
       for (const count of counts) {
         const change = ours.get(count)

@@ -5,8 +5,8 @@ import { type GossipUpdate, GossipUpdates } from './gossip-updates.ts'
 export type Liveness = 'alive' | 'suspect' | 'dead'
 
 /**
- * The addressing of a ping and its ack. It names both the origin and the target, so a third node can relay them without
- * keeping state.
+ * Identifies a ping and its ack. It names both the origin and the target, so a third node can relay either message
+ * without keeping state.
  */
 interface Probe {
   readonly origin: NodeId
@@ -24,7 +24,10 @@ type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonl
 export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly GossipUpdate[] }
 
 export type SwimEvent =
-  /** Sent every `TICK_MS`. The core counts ticks instead of time, so a process pause does not expire its timeouts. */
+  /**
+   * The host delivers a tick every `TICK_MS`. Timeouts count ticks instead of elapsed time, so they do not expire while
+   * this process is paused.
+   */
   | { readonly type: 'tick' }
   /** The members of the cluster. Gossip never adds or removes one. */
   | { readonly type: 'members'; readonly members: readonly NodeId[] }
@@ -42,8 +45,8 @@ const RELAYS = 3
 const FANOUT = 3
 const SYNC_TICKS = 150
 /**
- * The ticks until a suspected node is declared dead, and the number of times that each gossip update is sent. With more
- * than 10 members, both are multiplied by log10 of the member count.
+ * A suspected node is declared dead after `SUSPICION_TICKS`, and each gossip update is sent `RETRANSMIT_FACTOR` times.
+ * With more than 10 members, both are multiplied by log10 of the member count.
  */
 const SUSPICION_TICKS = 20
 const RETRANSMIT_FACTOR = 6
@@ -184,7 +187,8 @@ export class Swim {
     if (incarnation === known.incarnation && (!isSuspect || known.liveness !== 'alive')) return
     this.#set(node, isSuspect ? 'suspect' : 'alive', incarnation)
     this.#updates.add(update, this.#scaled(RETRANSMIT_FACTOR))
-    // The pending probe was sent before the node recovered, so its timeout must not count.
+    // The node is reported alive, so cancel any earlier probe of it. That probe's timeout would wrongly make it a
+    // suspect again.
     if (!isSuspect && this.#pendingProbe?.target === node) this.#pendingProbe = undefined
   }
 

@@ -15,8 +15,8 @@ export interface Move {
 }
 
 /**
- * The key of the row that enables automatic rebalancing while it exists. It is stored among the partition maps, under a
- * name that no keyspace can have.
+ * The key of a flag row: automatic rebalancing is on while the row exists. It shares the key prefix of the partition
+ * maps, with a suffix that is not a valid keyspace name.
  */
 export const balancingKey: Uint8Array = utf8('+partitions\0+balancing')
 

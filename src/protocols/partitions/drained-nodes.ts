@@ -2,8 +2,8 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { NodeId } from '../../foundation/ids.ts'
 
 /**
- * The row that lists the drained nodes, most recent first. It is stored among the partition maps, under a name that no
- * keyspace can have.
+ * The key of the row that lists the drained nodes, most recent first. It shares the key prefix of the partition maps,
+ * with a suffix that is not a valid keyspace name.
  */
 export const drainedKey: Uint8Array = utf8('+partitions\0+drained')
 

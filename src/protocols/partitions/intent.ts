@@ -16,8 +16,8 @@ export interface TransactionRef {
 }
 
 /**
- * A cross-partition transaction's pending operation on a key outside the partition that decides the transaction. It
- * locks the key until the transaction commits or aborts.
+ * A pending operation of a cross-partition transaction, which locks its key until the transaction commits or aborts.
+ * Only keys outside the transaction's home partition, where the outcome is decided, need intents.
  */
 export interface Intent extends TransactionRef {
   /**
@@ -35,7 +35,7 @@ export type TransactionRecord =
   | { readonly state: 'aborted' }
   | { readonly state: 'committed'; readonly parts: readonly LockedKeys[] }
 
-/** The keys that a transaction has locked in one group, as Latin-1 strings. */
+/** The keys that a transaction has locked in one partition (Raft group), as Latin-1 strings. */
 export interface LockedKeys {
   readonly group: GroupId
   readonly keys: readonly string[]
@@ -43,8 +43,8 @@ export interface LockedKeys {
 
 const INTENT = utf8('+intent\0')
 /**
- * The key prefix of read intents (read locks). It differs from that of write intents, because creating one requires
- * only permission to read the key.
+ * The key prefix of read intents (read locks). They have their own prefix so that authorization can tell them from
+ * write intents: taking a read lock needs only read permission.
  */
 const READING = utf8('+reader\0')
 const RECORD = '+transaction\0'
@@ -78,9 +78,9 @@ export const isRecordKey = (key: Uint8Array): boolean =>
   key[0] === INTENT[0] && text(key.subarray(0, RECORD.length)) === RECORD
 
 /**
- * The key of the row that pauses cross-partition transactions in a Raft group. While it exists, no such transaction is
- * committed or aborted there, and no outcome record is deleted, because every such commit compares this row. Snapshots
- * of all groups taken meanwhile therefore show each transaction entirely or not at all.
+ * The key of a flag row that pauses cross-partition transactions in a Raft group. Committing or aborting such a
+ * transaction, and deleting its outcome record, all require this row to be absent. Snapshots taken while all groups are
+ * paused therefore show each transaction entirely or not at all.
  */
 export const pauseKey: Uint8Array = utf8('+pause\0decisions')
 

@@ -30,7 +30,7 @@ describe('a key belongs to one partition', () => {
     }
     expect([...counts.keys()].sort()).toEqual([1, 2, 3, 4])
     for (const count of counts.values()) expect(Math.abs(count - 1_000)).toBeLessThan(150)
-    // These values must not change: they determine where data is stored.
+    // Never update this snapshot: if keys mapped to other partitions, existing data could no longer be found.
     expect(
       ['alice', 'bob', 'carol', '서울'].map((key) => partitionOf(ring, utf8(key)).id),
     ).toMatchInlineSnapshot(`

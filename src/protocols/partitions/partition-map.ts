@@ -22,8 +22,8 @@ export interface Partition {
   /** Why Dure moved the partition to these nodes. Absent if it has never moved, or was moved manually. */
   readonly reason?: string
   /**
-   * The partitions that this one was split from, most recent first. Its initial data is that of the most recent parent
-   * at the log entry that sealed (froze) that parent.
+   * This partition's ancestors through splits, starting with its direct parent. The partition starts from the data that
+   * the direct parent held when it was sealed (frozen) for the split.
    */
   readonly parents?: readonly Ancestor[]
 }
@@ -31,7 +31,8 @@ export interface Partition {
 /** A partition that was split. */
 export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
   /**
-   * Whether the partitions that this one was split into have started on all nodes, and no node holds this one any more.
+   * Whether this old partition is fully retired: its child partitions have started on all nodes, and no node keeps a
+   * replica of it.
    */
   readonly isGone?: boolean
 }
@@ -40,8 +41,8 @@ export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
 export interface PartitionMap {
   readonly rule: SplitRule
   /**
-   * An index in the system Raft group's log, from shortly before the keyspace's first partition map was stored. A watch
-   * whose cursor is before this index cannot have seen any change in the partitions.
+   * The system Raft group's log index just before this keyspace was first partitioned. A watch cursor from before this
+   * index therefore predates every change in the partitions.
    */
   readonly wholeUntil?: number
   /** The partitions, sorted by `from`. The first starts at '', so every key is in exactly one. */

@@ -74,8 +74,8 @@ export function replaceNodes(
   }
   const partitions = map.partitions.map(replaced)
   const planned = map.planned?.map((successor) => {
-    // If a partition that is being split moves, move its planned child with it, provided that both were on the same
-    // nodes. Otherwise rows would be copied twice.
+    // If a partition moves while it is being split, a planned child on the same nodes moves with it. Otherwise the
+    // child's rows would have to be copied twice.
     const at = map.partitions.findIndex(({ id }) => id === successor.parents![0]!.id)
     const isFollowing =
       partitions[at] !== map.partitions[at] && hasMembers(successor, map.partitions[at]!.members)

@@ -18,8 +18,11 @@ export function splitPartition(map: PartitionMap, cut: KeyspaceCut, lastId: Grou
 }
 
 /**
- * For directory partitioning: gives the keys with a prefix their own partition, and returns it with the new map. Throws
- * `invalid`.
+ * Gives all keys that have the prefix `beginning` a partition of their own, and returns that partition with the new
+ * map.
+ *
+ * Throws `invalid` if the keyspace does not use `directory` partitioning, or if the prefix is empty, is too long, or
+ * continues past the keyspace's delimiter.
  */
 export function isolatePrefix(
   before: PartitionMap,
@@ -45,7 +48,7 @@ export function isolatePrefix(
   return { map, partition: partitionOf(map, key) }
 }
 
-/** Throws `invalid` if the map has no partition with this ID. */
+/** Returns the partition with this ID. Throws `invalid` if the map has none. */
 export const partitionById = ({ partitions }: PartitionMap, id: number): Partition =>
   partitions.find((found) => found.id === id) ??
   refuse(`there is no partition ${id}`, `it has ${partitions.map((found) => found.id).join(', ')}`)
@@ -58,8 +61,8 @@ function withSuccessors(
 ): PartitionMap {
   const parents = [{ id: parent.id, founders: parent.founders }, ...(parent.parents ?? [])]
   const successors = [parent.from, ...cuts].map((from, i): Partition => {
-    // Rotate the members to give each new partition a different leader, because the parent's load was too much for one
-    // node.
+    // The first member is the preferred leader. Rotate the list, so that the new partitions get different leaders and
+    // share the load.
     const members = [...parent.members.slice(i), ...parent.members.slice(0, i)]
     return { id: groupId(lastId + 1 + i), from, founders: members, members, parents }
   })

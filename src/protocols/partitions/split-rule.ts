@@ -16,7 +16,8 @@ export interface SplitRule {
    */
   readonly split: 'ring' | 'range' | 'list' | 'directory'
   /**
-   * A delimiter. Keys that are equal up to and including it always share a partition. A key without it is used whole.
+   * The delimiter that ends the part of a key used for partitioning. With `/`, the keys `a/1` and `a/2` always share a
+   * partition. If a key lacks the delimiter, the whole key is used.
    */
   readonly until?: string
   /** For `list`: named lists of prefixes that share a partition. */

@@ -1,7 +1,10 @@
 import { assert } from '../../foundation/assert.ts'
 import { type Branded, NODE_ID_MAX, type NodeId } from '../../foundation/ids.ts'
 
-/** A ballot number. Higher ballots win, and no two nodes use the same one. 0 is below all of them. */
+/**
+ * A ballot number. Higher ballots win, and no two nodes use the same number. 0 means "no ballot" and is lower than any
+ * real one.
+ */
 export type Ballot = Branded<number, 'Ballot'>
 
 export const noBallot = 0 as Ballot
@@ -22,17 +25,17 @@ export interface Accepted {
 }
 
 export type PaxosMessage =
-  /** Phase 1, for all positions starting at `from`. */
+  /** The Paxos phase 1 request. It asks for a promise that covers all log positions from `from` on. */
   | { readonly type: 'prepare'; readonly ballot: Ballot; readonly from: number }
   | { readonly type: 'promise'; readonly ballot: Ballot; readonly accepted: readonly Accepted[] }
-  /** Phase 2, for one position. */
+  /** The Paxos phase 2 request. It asks acceptors to accept `value` at log position `place`. */
   | { readonly type: 'accept'; readonly ballot: Ballot; readonly place: number; readonly value: string }
   | { readonly type: 'accepted'; readonly ballot: Ballot; readonly place: number }
   /** The acceptor has promised a higher ballot. */
   | { readonly type: 'refused'; readonly promised: Ballot }
   | { readonly type: 'decided'; readonly place: number; readonly value: string }
   | { readonly type: 'heartbeat'; readonly ballot: Ballot; readonly next: number }
-  /** The sender has missed the decisions from this position on. */
+  /** Sent by a lagging node, to request the decided values from log position `next` on. */
   | { readonly type: 'behind'; readonly next: number }
 
 /** An acceptor's durable state. */

@@ -17,7 +17,10 @@ export interface Proposal {
 
 export type Phase = 'prepare' | 'commit'
 
-/** A quorum's signatures on one proposal. It can be neither denied nor forged by Byzantine nodes. */
+/**
+ * A quorum's signatures on one proposal. It proves the vote to any node, because Byzantine nodes cannot forge
+ * signatures.
+ */
 export interface Certificate extends Proposal {
   readonly signatures: readonly (readonly [signer: NodeId, signature: Signature])[]
 }

@@ -156,8 +156,8 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     // Ignore a proposal too far past the decided prefix. A Byzantine primary could otherwise leave a gap in the log
     // that is too large to fill.
     if (place >= this.#log.next + POSITIONS_AHEAD_MAX) return []
-    // A Byzantine primary may propose two values for one position, or not the required value. Only the first valid
-    // proposal gets a vote.
+    // Vote at most once per log position, and only for the value that a view change requires there, if any. A Byzantine
+    // primary could send proposals that break either rule.
     if ((this.#required.get(place) ?? value) !== value || this.#accepted.has(place)) return []
     this.#accepted.set(place, value)
     const own = this.#sign('prepare', proposal)
@@ -279,8 +279,8 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   #wait(): Effect[] {
     const hasGap = this.#log.next < this.#end
     if (this.#isWaiting || !(this.#pending.size > 0 || hasGap || this.#isChanging)) return []
-    // A node that has started a view change runs its timer only once a quorum has joined it (PBFT paper, section
-    // 4.5.2). Otherwise it would keep advancing, and stay several views ahead of the others, which need its vote.
+    // During a view change, start the timer only after a quorum has joined (PBFT paper, section 4.5.2). Otherwise a
+    // lone node would time out repeatedly, and run several views ahead of the nodes that need its vote.
     const along = [...this.#changes.values()].filter(({ view }) => view >= this.#view)
     if (this.#isChanging && along.length < this.#quorum.size) return []
     this.#isWaiting = true

@@ -58,7 +58,10 @@ export class Quorum {
   }
 }
 
-/** What the primary of a new view must propose again: at each position, the value prepared in the latest view. */
+/**
+ * Returns the values that a new view's primary must propose again, by log position. Each is the value prepared in the
+ * highest view, or the no-op `emptyValue` if none was prepared.
+ */
 export function requiredBy(changes: readonly ViewChange[], emptyValue: string): Map<number, string> {
   const newest = new Map<number, Certificate>()
   for (const certificate of changes.flatMap(({ prepared }) => prepared)) {

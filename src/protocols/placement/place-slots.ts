@@ -51,8 +51,8 @@ function choose(race: Race, chosen: SlotTable, first: number): void {
 }
 
 function evenOut(race: Race, chosen: SlotTable): SlotTable {
-  // Rebalance: when all nodes eligible for a hash slot were full, one of them took it and exceeded its limit. Each such
-  // node now hands other slots to eligible nodes that have room.
+  // Move hash slots from overfull nodes to eligible nodes that have room. A node becomes overfull when it has to take a
+  // slot for which all eligible nodes are full.
   for (let slot = 0; slot < SLOTS && race.room.some((left) => left < 0); slot++) {
     const holder = chosen[slot]!
     if (race.room[holder]! >= 0) continue
@@ -169,9 +169,9 @@ function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): 
   return fewest
 }
 
-/** Each node's fair share, from 0 to 1, of the first `copies` replicas of a slot. */
+/** Returns the fraction of hash slots that each node should hold a replica of, when each slot has `copies` replicas. */
 function sharesOf(nodes: readonly PlacedNode[], { ofNode, sizes }: Zones, copies: number): number[] {
-  // A slot's replicas are dealt to the zones in rounds, one per zone and round. Count the rounds that are needed.
+  // Find the most replicas of one slot that a zone has to hold, if replicas are assigned to the zones round-robin.
   let rounds = 1
   while (sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0) < copies) rounds++
   const members = sizes.map((_, zone) => nodes.flatMap((_, node) => (ofNode[node] === zone ? [node] : [])))

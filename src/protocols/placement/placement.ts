@@ -39,8 +39,8 @@ export class Placement {
   }
 
   /**
-   * Does a small part of the work of computing the next replica's slot-to-node table, unless `copies` tables exist
-   * already. A table takes `STEPS_PER_REPLICA` calls.
+   * Does one small step of computing the slot-to-node tables, of which there is one per replica. Each table takes
+   * `STEPS_PER_REPLICA` calls. Does nothing once `copies` tables exist.
    */
   advance(copies: number): void {
     if (this.#tables.length >= copies) return

@@ -3,10 +3,10 @@ import { DureError } from '../../foundation/errors.ts'
 import { type RingNode, readNodes } from './nodes.ts'
 import { type PlacedId, Placement } from './placement.ts'
 
-/** A replica that was moved by a change of the nodes. */
+/** A replica of an ID that must move to another node because the ring's nodes changed. */
 export interface Move<Id extends PlacedId = PlacedId> {
   readonly id: Id
-  /** The node that held it before. */
+  /** The node that held the replica before the change. */
   readonly from: string
   readonly to: string
 }

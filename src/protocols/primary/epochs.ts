@@ -9,11 +9,11 @@ export interface EpochStart {
 }
 
 /**
- * Returns the last index at which a replica's log, ending with entry `last`, agrees with the log of the `newest` epoch
- * (primary term). `beginnings` lists the start of every epoch whose primary accepted writes. Returns 0 if that list
- * does not reach back to an epoch that both logs share.
+ * Returns the last index at which a replica's log matches the log of the `newest` epoch's primary. `last` is the
+ * replica's last entry, and `beginnings` lists the start of every epoch that accepted writes. Returns 0 if that list
+ * shows no epoch common to both logs.
  *
- * An epoch has one primary, so two logs agree up to the last entry of an epoch that both contain.
+ * Each epoch has a single primary, so two logs match up to the last entry that both have from a common epoch.
  */
 export function agreedIndex(
   beginnings: readonly EpochStart[],

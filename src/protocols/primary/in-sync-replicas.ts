@@ -22,11 +22,11 @@ export interface ReplicaSetView {
 const IN_SYNC_MIN = 2
 
 /**
- * The next set of in-sync replicas, or undefined if it should not change. One replica at a time leaves, joins or
- * replaces another.
+ * Returns the next set of in-sync replicas, or undefined if the set should not change. Each change adds, removes or
+ * replaces one replica.
  *
- * Every acknowledged write must already be on a commit quorum of the new set. Until the store confirms which set
- * applies, the primary requires a quorum of both sets for later writes.
+ * A change is safe only if a write quorum of the new set already holds every acknowledged write. Until the change is
+ * confirmed as stored, the primary requires a quorum of both the old and the new set for each write.
  */
 export function nextInSyncReplicas(view: ReplicaSetView): readonly NodeId[] | undefined {
   const { self, copies, inStep, sizes, mustLeave, isCaughtUp } = view

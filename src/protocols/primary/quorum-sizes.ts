@@ -3,11 +3,11 @@ import { majoritySize } from '../raft/quorum/majority.ts'
 
 /**
  * Returns the quorum sizes of a primary-replica keyspace. A write is acknowledged once `acknowledge` replicas hold it,
- * including the primary. `all` means all in-sync replicas, a set that can change.
+ * including the primary. `all` means all replicas that are currently in sync.
  *
- * The election quorum intersects every write quorum, so at least one voter holds each acknowledged write. The exception
- * is `acknowledge: 1`, where such a quorum would need all replicas, and losing one would block elections. There a
- * majority elects the new primary, and writes that only the failed primary held are lost.
+ * The election quorum intersects every write quorum, so at least one voter holds each acknowledged write. With
+ * `acknowledge: 1`, that rule would require every replica to vote, making failover impossible. So that setting elects
+ * by majority, and loses writes that only the failed primary held.
  */
 export function quorumSizes(acknowledge: number | 'all'): QuorumSizes {
   const toCommit = (copies: number): number =>

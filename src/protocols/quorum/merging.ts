@@ -9,7 +9,10 @@ import { contextIn, Siblings } from './siblings.ts'
 /** The CRDT types of a keyspace. `siblings` keeps all concurrently written values. */
 export type MergingType = 'counter' | 'set' | 'siblings'
 
-/** One change of a value: an operation and its argument. A sibling's value is base64, or null for a deletion. */
+/**
+ * One operation on a CRDT value, with its argument. For the `siblings` type, a written value is passed as base64, and
+ * null means a deletion.
+ */
 export type ValueChange = readonly [
   method: 'add' | 'delete' | 'set' | 'supersede' | 'beside',
   argument: Element | null,
@@ -19,8 +22,8 @@ export type ValueChange = readonly [
 type StateBytes = Uint8Array
 
 /**
- * A placeholder for the CRDT writer (actor) name, used when states are only merged or read. That makes no new change,
- * so the name need not be unique.
+ * The CRDT writer (actor) name to use when only merging or reading states. It need not be unique, because nothing is
+ * written under it.
  */
 const MERGING = 'merging'
 
@@ -87,13 +90,13 @@ export function valuesOf(type: MergingType, state: StateBytes): readonly Uint8Ar
 }
 
 /**
- * Returns the version identifiers (dots) of all concurrent values in the state. A write passes them as its context to
- * replace those values.
+ * Returns the state's causal context: the version identifiers (dots) of all its concurrent values. A later write passes
+ * this context to replace those values.
  */
 export const dotsOf = (state: StateBytes | undefined): Uint8Array =>
   utf8(state === undefined ? '' : contextIn(parse(state)!))
 
-/** Parses the changes that a client sent. Errors: `invalid`. */
+/** Parses the changes that a client sent. Throws `invalid` unless `json` is an array of `[method, argument]` pairs. */
 export function parseChanges(json: string): readonly ValueChange[] {
   try {
     const found = JSON.parse(json) as readonly ValueChange[]

@@ -16,13 +16,16 @@ export interface ReplicaValueHeader {
   readonly stamp: number
   /** The node that issued the timestamp. It breaks ties, because two nodes can issue the same one. */
   readonly writer: NodeId
-  /** The checksum of a CRDT state. After a merge, two different states may have the same timestamp. */
+  /**
+   * The checksum of a CRDT state. The timestamp alone cannot identify a state, because merging can produce different
+   * states with the same timestamp.
+   */
   readonly sum?: number | undefined
 }
 
 /**
- * Whether `copy` is newer than `than` in last-writer-wins order. Deletions are ordered like other writes. No CRDT state
- * is newer than another, because those are merged instead.
+ * Whether `copy` is newer than `than` in last-writer-wins order. Deletions are ordered like other writes. Always false
+ * for two CRDT states, which are merged instead of ordered.
  */
 export function isNewerValue(copy: ReplicaValueHeader, than: ReplicaValueHeader | undefined): boolean {
   if (than === undefined) return true

@@ -8,24 +8,25 @@ export interface SessionPlan {
   /** All other nodes that may hold the key. */
   readonly substitutes: readonly NodeId[]
   /**
-   * The timestamp that the session requires: the read succeeds as soon as it finds a value at least this new. Infinity
-   * for CRDTs, whose timestamps do not show which changes they contain.
+   * The read succeeds as soon as it finds a value with at least this timestamp. For CRDTs it is Infinity, which
+   * disables that shortcut, because a CRDT's timestamp does not show which changes it contains.
    */
   readonly after: number
   /**
-   * The maximum number of nodes that may fail to respond. It is smaller than the number of nodes that hold each
-   * acknowledged write, so at least one of those responds.
+   * The maximum number of unresponsive nodes that the read tolerates. Every acknowledged write is on more nodes than
+   * this, so at least one node that holds the write responds.
    */
   readonly silentMax: number
 }
 
 /**
- * A read-your-writes read, for keyspaces whose read and write quorums need not overlap.
+ * The state machine of a read-your-writes read, for keyspaces whose read and write quorums need not overlap.
  *
- * It queries all nodes, and then the key's regular replicas again, because a fallback node may have handed the write
- * over to them in between (hinted handoff). If enough nodes responded and no value is as new as the session's
- * timestamp, the newest value is returned anyway: either that timestamp is ahead of every write to the key, or the
- * write was a deletion whose tombstone has been removed.
+ * It first queries all nodes. It then queries the key's regular replicas again, because a hinted handoff could have
+ * moved the write there from a fallback node during the first pass.
+ *
+ * If enough nodes responded, it returns the newest value even if that is older than the session's timestamp. That is
+ * safe: either the key has no write that recent, or the write was a deletion whose tombstone has been removed.
  */
 export class SessionRound {
   readonly #plan: SessionPlan

@@ -9,23 +9,23 @@ import type { Element, MergeableState } from '../crdt/state.ts'
  */
 export const SIBLINGS_MAX = 32
 /**
- * The maximum number of version identifiers (dots) in the context that a write supplies. A limit is needed because dots
- * are stored with the key permanently. This one allows `SIBLINGS_MAX` values from each of 32 sides of a network
- * partition.
+ * The maximum number of version identifiers (dots) in a write's causal context. They are stored permanently with the
+ * key's value, so they must be limited. The limit is enough to resolve `SIBLINGS_MAX` concurrent values from each of 32
+ * sides of a network partition.
  */
 const DOTS_MAX = 32 * SIBLINGS_MAX
 
 /**
- * The maximum length of the context string that a write supplies, which is enough for thousands of version identifiers
- * (dots). It is bounded because the key stores them.
+ * The maximum length, in characters, of a write's causal context: the list of versions that the write replaces. That
+ * list is stored with the key's value, so its size must be bounded. The limit fits thousands of versions.
  */
 const CONTEXT_LENGTH_MAX = 65_536
 
 const TYPE = 'multi-value-register'
 
 /**
- * The concurrently written values of a key, as dotted version vectors. Each value has a dot: the node that wrote it and
- * a counter. A context lists the dots that a reader has seen.
+ * The concurrently written values (siblings) of a key, tracked with dotted version vectors. Each value is identified by
+ * a dot: the node that wrote it, and a counter. A causal context lists the dots that a reader has seen.
  */
 export class Siblings extends Replica {
   constructor(actor: string, state: MergeableState | undefined) {
@@ -38,14 +38,17 @@ export class Siblings extends Replica {
   }
 
   /**
-   * Removes the values that a reader's `context` lists as seen, even those that reach this replica only later. Errors:
-   * `invalid`.
+   * Removes the values listed in a reader's causal `context`. A listed value that reaches this replica later is dropped
+   * too. Throws `invalid` if the context is malformed or too large.
    */
   supersede(context: string): void {
     this.merge({ type: TYPE, seen: seenIn(context), changes: [] })
   }
 
-  /** Adds a value as another sibling. Errors: `invalid`. */
+  /**
+   * Adds a value alongside the key's other concurrent values. Throws `invalid` if the key already has `SIBLINGS_MAX` of
+   * them.
+   */
   add(value: Element | null): void {
     if (this.#values.length >= SIBLINGS_MAX) {
       throw new DureError(

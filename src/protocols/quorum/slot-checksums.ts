@@ -36,7 +36,7 @@ export class SlotChecksums {
   /** The size of the keys and values in each slot. */
   readonly #bytes: Int32Array
   /**
-   * One flag per group of slots. It is 0 only if the checksums of all slots in the group are 0, so the group can be
+   * One flag per group of hash slots. A 0 guarantees that every checksum in the group is 0, so the group can be
    * skipped.
    */
   readonly #isUsed = new Uint8Array(SLOTS / SLOTS_PER_GROUP)

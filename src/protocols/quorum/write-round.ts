@@ -9,9 +9,9 @@ export type Restamp = (copy: ReplicaValue, than: ReplicaValue) => ReplicaValue
  * The state machine of one quorum write. The write is sent to every node in the key's preference list, and succeeds
  * once enough nodes hold it durably.
  *
- * A node with a slow clock may give a write an older timestamp than an earlier, acknowledged write. If the responses
- * show that, the write gets a newer timestamp and is sent once more. If quorums are strict (read + write > copies)
- * and any two write quorums overlap (write > copies / 2), at least one response shows it.
+ * A node with a slow clock can give the write an older timestamp than an already acknowledged write. So if a response
+ * reveals a newer value, the write is resent once, with a newer timestamp. Such a value is always revealed if quorums
+ * are strict (read + write > copies) and any two write quorums overlap (write > copies / 2).
  */
 export class WriteRound {
   readonly #plan: RoundPlan

@@ -2,10 +2,16 @@ import type { NodeId } from '../../foundation/ids.ts'
 
 export interface RaftConfig {
   readonly id: NodeId
-  /** A follower campaigns after hearing no leader for a random time between this and twice this. */
+  /**
+   * The minimum time without hearing from a leader before a follower starts an election. The actual timeout is random,
+   * up to twice this value.
+   */
   readonly electionTimeoutMs: number
   readonly heartbeatIntervalMs: number
-  /** Sends heartbeats at multiples of their interval, so that those of many groups on a node share one message. */
+  /**
+   * If true, heartbeats are sent when the clock is at a multiple of the heartbeat interval. A node can then batch the
+   * heartbeats of all its Raft groups into one message.
+   */
   readonly alignsHeartbeats?: boolean
   /**
    * If set, a busy leader sends entries and read confirmations immediately to just enough followers for a quorum. The

@@ -22,8 +22,8 @@ export interface RestoredState {
 }
 
 /**
- * The state shared by the components of one Raft node, and the effects of the current step. Each field has one writer,
- * except term, vote, role and leader, which `Raft` changes together.
+ * The state shared by the components of one Raft node, and the effects produced in the current step. Each field is
+ * written by only one component, except for term, vote, role and leader, which both `Raft` and `Election` update.
  */
 export class Core {
   readonly config: RaftConfig

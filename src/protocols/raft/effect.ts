@@ -20,8 +20,8 @@ export type Effect =
   /** Send this message to a peer. The host need not wait for any disk write first. */
   | { readonly type: 'send'; readonly message: Message }
   /**
-   * Write and sync in `sequence` order, then respond with `persisted`. Several writes may share one sync. The first
-   * entry replaces everything at or after its index.
+   * Write this data to disk and sync it, in `sequence` order, then send a `persisted` event. Several writes may share
+   * one sync. Before appending `entries`, truncate the stored log at the first one's index.
    */
   | {
       readonly type: 'persist'
@@ -70,8 +70,9 @@ export type Effect =
   /** The core has dropped the entries up to and including `index`; the host may drop them from its log. */
   | { readonly type: 'compacted'; readonly index: LogIndex; readonly term: Term }
   /**
-   * Read a snapshot chunk to send to a follower: chunk 0 of a fresh snapshot, or the given chunk of the snapshot at
-   * `index`. If the state machine's storage was never flushed, flush it first, because an empty snapshot is useless.
+   * Read a snapshot chunk to send to a follower. If `index` is undefined, take a new snapshot and read chunk 0.
+   * Otherwise read `chunk` of the snapshot at `index`. If the state machine has never been flushed to disk, flush it
+   * first, or the snapshot would be empty.
    */
   | {
       readonly type: 'read-snapshot'

@@ -89,10 +89,11 @@ export class Election {
   }
 
   /**
-   * Handles a closed connection to the leader, which suggests that its process has ended. The follower stops rejecting
-   * other nodes' pre-votes, and campaigns early. It still needs a majority, so one broken link cannot depose the
-   * leader. With externally assigned terms, a single node may be a quorum, so those groups wait for the election
-   * timeout.
+   * Handles a closed connection to the leader, which suggests that the leader has crashed. This follower stops
+   * rejecting pre-votes, and campaigns early. It still needs a majority, so one broken link cannot depose the leader.
+   *
+   * Groups in primary-replica mode (`appointed`) wait for the full election timeout instead, because a single node can
+   * be an election quorum there.
    */
   onDisconnected(member: NodeId, rotation: number): void {
     const { role, leader, id, nowMs, config, membership } = this.#core
@@ -160,7 +161,8 @@ export class Election {
         (request.transfer || !this.#hasRecentLeader()) &&
         this.#knowsMembers &&
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
-      // The requester is about to be elected, so an early campaign of our own could only split the vote.
+      // If we were going to campaign early because the leader disconnected, postpone that. The requester is likely to
+      // win, and our campaign could only split the vote.
       if (granted && this.#suspicion !== undefined) this.restartTimeout()
       // A pre-vote is not binding, so the response does not wait for the disk. A rejection carries our term, so that a
       // requester with a lower term, such as a former leader, can catch up instead of being rejected forever.
@@ -168,8 +170,8 @@ export class Election {
       return
     }
     if (request.term > core.term) {
-      // A node that hears a leader does not even adopt the higher term, so a removed node cannot disrupt the group
-      // (dissertation, 4.2.3).
+      // If we recently heard from a leader, ignore the request and its higher term. This keeps a removed node from
+      // disrupting the group (Raft dissertation, 4.2.3).
       if (!request.transfer && this.#hasRecentLeader()) return
       this.#outcome.becomeFollower(request.term, undefined)
     }
@@ -189,7 +191,10 @@ export class Election {
     core.persistence.hold(response)
   }
 
-  /** Adopts the commit index of a vote response from any term, because committed entries stay committed. */
+  /**
+   * Advances our commit index to the one in a vote response, if our log has that entry. Even a response from an old
+   * term is safe to use, because committed entries stay committed.
+   */
   learnCommit({ commitIndex, commitTerm }: VoteResponse): void {
     if (this.#core.role === 'leader') return
     if (this.#core.log.termAt(commitIndex) === commitTerm) this.#core.commitTo(commitIndex)
@@ -199,7 +204,8 @@ export class Election {
     const core = this.#core
     if (response.preVote) {
       if (core.role !== 'pre-candidate') return
-      // A granted pre-vote carries the requested term, so any other term belongs to an earlier campaign.
+      // Ignore a grant from an earlier campaign. A granted pre-vote echoes the term that was requested, which is our
+      // term + 1.
       if (response.granted && response.term !== core.term + 1) return
     } else if (core.role !== 'candidate' || response.term !== core.term) return
     this.#countVotes(response.from, response.granted)
@@ -225,9 +231,11 @@ export class Election {
   }
 
   /**
-   * A node that joins with an empty directory knows no members until it receives a snapshot. If it is asked to vote
-   * before that, it is a voter that has lost its directory, and with it the entries it acknowledged. It must not vote,
-   * because every candidate looks up to date to an empty log.
+   * Whether this node knows the group's membership, which it must before it votes. A node with an empty data directory
+   * does not, until it receives a snapshot.
+   *
+   * If such a node is asked to vote, it must be a voter that has lost its data, including entries that it acknowledged.
+   * Voting would be unsafe, because every candidate's log looks up to date compared with an empty one.
    */
   get #knowsMembers(): boolean {
     return this.#core.membership.voters.length > 0
@@ -235,16 +243,16 @@ export class Election {
 
   #hasRecentLeader(): boolean {
     const core = this.#core
-    // A leader always counts itself as a recently heard leader. That is accurate, because it steps down within an
-    // election timeout of losing contact with the majority.
+    // A leader counts as having recent contact with a leader. This cannot go stale, because a leader that loses contact
+    // with the majority steps down within an election timeout.
     if (core.role === 'leader') return true
     if (this.#suspicion !== undefined) return false
     return core.leader !== undefined && core.nowMs - this.#leaderHeardMs < core.config.electionTimeoutMs
   }
 
   /**
-   * Removed nodes and learners do not campaign. Nor does a node that knows its membership is outdated, or one whose
-   * disk hangs, because it could not persist its own vote.
+   * Whether this node may start an election. It must be a voter, and must not know its membership to be outdated. Its
+   * disk must not be hung either, because it has to persist its own vote.
    */
   #mayCampaign(): boolean {
     const core = this.#core
@@ -271,8 +279,8 @@ export class Election {
 
   #campaign(transfer: boolean): void {
     const { term, config } = this.#core
-    // In primary-replica mode (`appointed`), wait to be assigned a term. Fewer than a majority may elect there, so two
-    // nodes could both win a term that they chose themselves.
+    // In primary-replica mode (`appointed`), wait to be assigned a term instead of choosing one. Election quorums can
+    // be smaller than a majority in that mode, so two nodes that chose the same term could both win it.
     if (config.appointed === undefined) this.#becomeCandidate(asTerm(term + 1), transfer)
     else this.#wantsTerm = true
   }
@@ -296,9 +304,9 @@ export class Election {
     core.leader = undefined
     this.#votes.clear()
     this.restartTimeout()
-    // The candidate's own vote counts only once it is durable. The vote requests also wait for the disk: they describe
-    // a log whose tail may not be synced yet, and votes granted for that tail must not count after a restart that has
-    // lost it.
+    // Count our own vote only once it is on disk. The vote requests wait for the same sync, because they advertise our
+    // last log entry. Otherwise we could lose that entry in a crash, and then win with votes that were granted because
+    // of it.
     core.persistence.hold(this.#respond(core.id, core.term, { preVote: false, granted: true }))
     this.#requestVotes(false, transfer)
   }

@@ -4,7 +4,10 @@ import type { Message, SnapshotMeta } from './message.ts'
 
 /** An input to the core. `nowMs` is the host's monotonic clock; the core has no clock of its own. */
 export type RaftEvent =
-  /** Time has passed. Sent at the last `deadline`, or at any other moment. */
+  /**
+   * Tells the core that time has passed. The host must send it by the time given in the latest `deadline` effect, and
+   * may send it at any other time too.
+   */
   | { readonly type: 'tick'; readonly nowMs: number }
   | (Appointment & { readonly nowMs: number })
   /**
@@ -19,10 +22,11 @@ export type RaftEvent =
    */
   | { readonly type: 'heard'; readonly nowMs: number; readonly from: NodeId; readonly atMs: number }
   /**
-   * The host of member `from` closed or reset the last connection to this node. If that member leads, this follower
-   * campaigns without waiting for its election timeout. Followers campaign one after another, in an order set by
-   * `rotation`; a host of many groups gives each group a different `rotation`, the same on all nodes, so that one node
-   * does not win them all.
+   * Member `from` closed or reset its last connection to this node. If that member is the leader, this follower
+   * campaigns without waiting for its election timeout.
+   *
+   * Followers campaign one after another, in an order set by `rotation`. It must be the same on all nodes of a Raft
+   * group, and should differ between groups, so that one node does not win every group's election.
    */
   | {
       readonly type: 'disconnected'
@@ -56,8 +60,8 @@ export type RaftEvent =
    */
   | { readonly type: 'compact'; readonly nowMs: number; readonly index: LogIndex; readonly keepBytes: number }
   /**
-   * This node was removed from the group, so its state machine's data may be discarded. `bytes` is a snapshot chunk
-   * without rows, which replaces that data. See `Core.isEmptied`.
+   * This node was removed from the group, so discard its state machine's data. The data is replaced by installing
+   * `bytes`, an empty snapshot. See `Core.isEmptied`.
    */
   | { readonly type: 'empty'; readonly nowMs: number; readonly bytes: Uint8Array }
   /** Answers `read-snapshot`. */

@@ -29,8 +29,8 @@ export class FastQuorum {
   }
 
   /**
-   * Chooses which followers get messages immediately, for the current members. It starts with the nodes after this one,
-   * so that different leaders choose different followers.
+   * Chooses, from the current members, the followers that get messages immediately. It prefers the node IDs that follow
+   * the leader's own, so that different leaders choose different followers.
    */
   reset(): void {
     const { peers } = this.#tracker
@@ -68,8 +68,8 @@ export class FastQuorum {
   completedBy(progress: Progress): void {
     if (progress.isPreferred) return
     mark('raft/fast-quorum-changed')
-    // Move this follower to the front, and sort the others by progress. The follower that is furthest behind then no
-    // longer gets its messages immediately.
+    // Make this follower the most preferred, and sort the others by replication progress. The slowest preferred
+    // follower then drops out of the set that gets messages immediately.
     const others = this.#order.filter((peer) => peer !== progress)
     others.sort((a, b) => b.match - a.match || b.readContext - a.readContext)
     this.#order = [progress, ...others]

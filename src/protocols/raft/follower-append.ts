@@ -41,8 +41,8 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
     to: request.from,
     term: core.term,
     accepted: true,
-    // If the leader probed below our commit index, report a match up to that index, so that it can skip ahead.
-    // Committed entries are in every later leader's log.
+    // If the request starts below our commit index, report a match at least up to the commit index, so that the leader
+    // can skip ahead. That is safe, because the leader's log has every committed entry.
     matchIndex: logIndex(previous < core.commitIndex ? Math.max(last, core.commitIndex) : last),
     hintIndex: logIndex(0),
     hintTerm: core.term,
@@ -51,7 +51,8 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
 
 function rejectAppend(core: Core, request: AppendRequest): void {
   const { log } = core
-  // Skip entries that certainly conflict: the logs cannot match where our term is higher than the leader's.
+  // Find the index at which the leader should retry. Skip our entries with a term above `previousLogTerm`: none of the
+  // leader's earlier entries has such a term, so they cannot match.
   const hintIndex = log.lastIndexWithTermAtMost(
     Math.min(request.previousLogIndex, log.lastIndex),
     request.previousLogTerm,
@@ -63,7 +64,8 @@ function rejectAppend(core: Core, request: AppendRequest): void {
     term: core.term,
     accepted: false,
     matchIndex: request.previousLogIndex,
-    // A node that discarded its data when it was removed hints index 0, which makes the leader send it a snapshot.
+    // If this node discarded its data after being removed from the group, send 0 as the hint. The leader then sends a
+    // snapshot.
     hintIndex: logIndex(core.isEmptied ? 0 : hintIndex),
     hintTerm: log.termAt(hintIndex) ?? log.baseTerm,
   })

@@ -3,8 +3,9 @@ import type { Core } from './core.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
 /**
- * Sends a heartbeat to every peer, or only to the preferred followers that suffice for a quorum. It carries the commit
- * index, capped at the peer's match index, and the ID (context) of the newest round of read confirmation.
+ * Sends a heartbeat to every peer or, with `onlyPreferred`, to just enough followers for a quorum. Each heartbeat
+ * carries the commit index, capped at the peer's match index. `readContext` identifies the newest batch of reads that
+ * is waiting for leadership to be confirmed.
  */
 export function sendHeartbeats(
   core: Core,

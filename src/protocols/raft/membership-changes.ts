@@ -7,19 +7,19 @@ import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
 import type { MembershipChange } from './membership.ts'
 
-/** An empty change: leaves a joint configuration. */
+/** The membership change that ends a joint configuration, which is a change with no steps. */
 const LEAVE: MembershipChange = { transition: 'auto', steps: [] }
 
 /**
- * Membership changes (dissertation, chapter 4). A change takes effect on a node when that node passes its committed
- * entry to the state machine, called applying it below. Three rules make that safe:
+ * Raft membership changes (dissertation, chapter 4). A change takes effect on a node when the node applies it, that is,
+ * passes its committed entry to the state machine. Three rules make that safe:
  *
- * - A leader accepts a change only after it has applied the first entry of its own term, and the previous change. So an
- *   entry of its own term is committed first, and changes never overlap.
- * - A node that has a change in its log knows that the previous change is committed, from the commit index that arrived
- *   and was persisted with it.
- * - No node campaigns while it has a committed change that it has not applied. So any two majorities that could decide
- *   at the same time are at most one change apart, and overlap.
+ * - A leader accepts a change only after applying both the previous change and the first entry of its own term. So
+ *   changes never overlap, even across leaders.
+ * - A node that has a change in its log knows that the previous change is committed, because it received and persisted
+ *   the leader's commit index together with the entry.
+ * - No node campaigns while it has a committed change that it has not applied. So any two memberships in use at the
+ *   same time are at most one change apart, and their majorities overlap.
  */
 export class MembershipChanges {
   readonly #core: Core
@@ -54,8 +54,8 @@ export class MembershipChanges {
   }
 
   /**
-   * The entry that automatically leaves a joint configuration, if it is due. An earlier leader may have entered that
-   * configuration.
+   * Returns the log entry that ends the current joint configuration, if that configuration has `autoLeave` set and no
+   * change is pending. This also finishes a change that a previous leader began.
    */
   autoLeave(): Entry | undefined {
     const { membership } = this.#core

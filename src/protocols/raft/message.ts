@@ -25,9 +25,9 @@ export interface VoteResponse extends Envelope {
   /**
    * The voter's commit index, from which a candidate learns that entries in its own log are committed.
    *
-   * This prevents a deadlock when a committed entry removes the voter from the group. The voter can no longer lead, and
-   * refuses to vote for a candidate with a shorter log. Once the candidate learns of the removal, it no longer needs
-   * that vote.
+   * This prevents a deadlock after a committed entry removes the voter from the group. A candidate that is unaware of
+   * the commit still needs that node's vote. The removed node refuses if its own log is longer, yet cannot lead either.
+   * Once the candidate learns of the commit, it no longer needs that vote.
    */
   readonly commitIndex: LogIndex
   readonly commitTerm: Term
@@ -47,7 +47,10 @@ export interface AppendRequest extends Envelope {
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response'
   readonly accepted: boolean
-  /** Accepted: the last index known to match. Rejected: the `previousLogIndex` that was refused. */
+  /**
+   * If `accepted` is true, the last index known to match the leader's log. Otherwise, the rejected request's
+   * `previousLogIndex`.
+   */
   readonly matchIndex: LogIndex
   /** On rejection: the index at which the leader should probe next, and the follower's term there. */
   readonly hintIndex: LogIndex
@@ -63,8 +66,8 @@ export interface Heartbeat extends Envelope {
   /** The leader's commit index, capped at the last index known to match on this follower. */
   readonly commitIndex: LogIndex
   /**
-   * The ID of the newest batch of reads for which a response to this heartbeat confirms leadership, or 0 for none. It
-   * increases within a term and is never reused.
+   * The ID of the newest batch of pending reads, or 0 if there is none. The follower echoes it, which confirms the
+   * sender's leadership for those reads. IDs increase within a term and are never reused.
    */
   readonly readContext: number
 }
@@ -90,7 +93,10 @@ export interface SnapshotChunk extends Envelope {
   readonly bytes: Uint8Array
 }
 
-/** Acknowledges chunks up to `nextChunk` - 1, or, with `installed`, the whole snapshot. */
+/**
+ * Acknowledges all snapshot chunks before `nextChunk`. If `installed` is true, the follower has installed the whole
+ * snapshot.
+ */
 export interface SnapshotResponse extends Envelope {
   readonly type: 'snapshot-response'
   readonly index: LogIndex

@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 
-/** A position in a file. Both count from 1, and a column counts UTF-16 units, as editors do. */
+/** A position in a file. `line` and `column` start at 1, and `column` counts UTF-16 code units, as editors do. */
 export interface FilePosition {
   readonly line: number
   readonly column: number
@@ -49,12 +49,15 @@ export class HistoryError extends DureError {
     this.#problem = problem
   }
 
-  /** The same error, with its position in the whole file instead of in a separately parsed fragment. */
+  /**
+   * Returns a copy of this error at the given line and column. Used after parsing a fragment of a file, to report the
+   * position in the whole file.
+   */
   at(line: number, column: number): HistoryError {
     return new HistoryError({ ...this.#problem, line, column })
   }
 
-  /** The same error, naming the line of its event. */
+  /** Returns a copy of this error that includes the line number of the offending event. */
   onLine(line: number): HistoryError {
     return new HistoryError({ ...this.#problem, line })
   }

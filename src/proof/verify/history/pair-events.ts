@@ -11,8 +11,9 @@ import type { RecordedOperation } from './recorded-operation.ts'
  * for (const { f, value, outcome, answer } of pairEvents(history)) console.log(f, value, outcome, answer)
  * ```
  *
- * A process has one open call at a time. A call that ends with `info`, or never ends, is unknown. Events of
- * `nemesis`, and `info` events of other named processes without a call, are not operations and are omitted.
+ * A process has one open call at a time. A call's outcome is unknown if it ends with an `info` event or never ends. Two
+ * kinds of event are not operations and are omitted: events of Jepsen's fault injector (`nemesis`), and `info` events
+ * of a named process that has no open call.
  */
 export function pairEvents(history: RecordedHistory): RecordedOperation[] {
   const { events } = history

@@ -153,7 +153,10 @@ function openStream(source: TextSource, options: ParseOptions): HistoryStream {
   }
 }
 
-/** Reads the origin from the comment that Dure's EDN writer emits first. EDN has no other place for it. */
+/**
+ * Reads the history's origin (the tool that recorded it) from the comment on the first line of an EDN file. Dure's
+ * writer puts it there because EDN histories have no header.
+ */
 function originInComment(source: TextSource): HistoryOrigin | undefined {
   source.ensure(80)
   const origin = /^; dure-history 1, origin ([\w-]+)\r?\n/.exec(

@@ -15,7 +15,7 @@ export interface RecordedHistory {
   readonly lines?: ArrayLike<number>
 }
 
-/** The line of the event at a position in `events` (not its `index`); undefined if unknown. */
+/** Returns the line number of `history.events[position]`, or undefined if it is unknown. */
 export function lineOfEvent(history: RecordedHistory, position: number): number | undefined {
   return history.lines?.[position]
 }

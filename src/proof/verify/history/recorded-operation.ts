@@ -10,13 +10,16 @@ export interface RecordedOperation {
   readonly value: HistoryValue
   /** The response: the value of the `ok` or `fail` event; undefined if there was no response. */
   readonly answer: HistoryValue | undefined
-  /** `ok`, `failed` for `fail`, `unknown` for `info` and for calls that never returned. */
+  /**
+   * The outcome, derived from the event that ended the call. An `ok` event gives `ok`, and a `fail` event gives
+   * `failed`. The outcome is `unknown` after an `info` event, or if the call never returned.
+   */
   readonly outcome: OperationOutcome
   /** The `index` of the call event. */
   readonly call: number
   /**
-   * The `index` of the `ok` or `fail` event. Undefined if the outcome is unknown, so that it may take effect at any later
-   * time.
+   * The `index` of the `ok` or `fail` event. Undefined if the outcome is unknown, in which case the operation may take
+   * effect at any time after its call.
    */
   readonly return: number | undefined
   readonly callTimeNs?: number

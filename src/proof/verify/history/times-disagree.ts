@@ -1,14 +1,14 @@
 import type { RecordedHistory } from './recorded-history.ts'
 
 /**
- * The fraction of calls whose timestamps may contradict the event order before that is reported. A few are normal,
- * because the times that clients record differ by microseconds.
+ * `timesDisagree` returns true if more than this fraction of calls have timestamps that contradict the event order. A
+ * few such calls are normal, because the times that clients record differ by microseconds.
  */
 const DISAGREEING_SHARE = 0.1
 
 /**
- * Whether many calls follow a response in event order but precede it by timestamp, as when events are grouped
- * by client. Checkers use the event order.
+ * Whether the order of the events often contradicts their timestamps, as in a file that is grouped by client. This
+ * matters because checkers use the event order and ignore timestamps.
  */
 export function timesDisagree({ events }: RecordedHistory): boolean {
   let latestAnswerNs = Number.NEGATIVE_INFINITY

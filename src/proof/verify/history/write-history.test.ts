@@ -12,7 +12,7 @@ import { writeHistory } from './write-history.ts'
 
 const formats: readonly HistoryFormat[] = ['dure', 'edn']
 
-/** An event's line number is not part of its content. */
+/** Drops the line numbers from a history, so that comparisons ignore them. */
 function content({ origin, events }: RecordedHistory): RecordedHistory {
   return { origin, events }
 }
@@ -125,7 +125,7 @@ describe('a history written in the form of another tool', () => {
       const text = textOf(history, format)
       expect(isDeepStrictEqual(content(parseHistory(text)), content(history)), name).toBe(true)
       written.set(format, (written.get(format) ?? 0) + 1)
-      // If the tool writes one line per event, the output equals the input apart from blank lines.
+      // These formats have one line per event, so the written text must equal the original file.
       if (format === 'jepsen-log' || format === 'porcupine')
         expect(text).toBe(new TextDecoder().decode(bytes))
     }

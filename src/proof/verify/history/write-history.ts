@@ -12,8 +12,8 @@ import type { HistoryOrigin } from './recorded-history.ts'
 
 export interface WriteOptions {
   /**
-   * The format (default `dure`, Dure's JSON lines). `dure` and `edn` can hold any history. The others hold
-   * only histories of their own tools, because a reader infers the origin from the format.
+   * The output format (default `dure`, Dure's JSON lines). `dure` and `edn` can hold any history. Each other format
+   * accepts only histories from the tool that it belongs to, because the file cannot record a different origin.
    */
   readonly format?: HistoryFormat
 }

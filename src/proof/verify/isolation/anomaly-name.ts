@@ -33,7 +33,7 @@ export function anomalyName({ history, level, edges }: Inferences, explained: Ex
   }
 }
 
-/** Whether two of the transactions read the same version of a key and both wrote it. */
+/** Detects a lost update: two of the transactions read the same version of a key, and both wrote that key. */
 function losesAnUpdate(history: Inferences['history'], transactions: readonly number[]): boolean {
   const { readStart, readKey, readWriter } = history.arrays
   const versions = new Set<string>()

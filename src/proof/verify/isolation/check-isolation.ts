@@ -31,7 +31,7 @@ import { readAtomicConstraints } from './weak/read-atomic.ts'
 import { readCommittedConstraints } from './weak/read-committed.ts'
 
 export interface IsolationOptions {
-  /** An `IsolationLevel`, or its name in the lattice of consistency models. */
+  /** The level to check: an `IsolationLevel`, or the name of the equivalent `ConsistencyModel`. */
   readonly consistency: IsolationLevel | (string & {})
   /** Defaults to one gibibyte of memory and a billion search steps, which take some minutes. */
   readonly budget?: Budget
@@ -45,7 +45,10 @@ const STEPS_MAX = 1_000_000_000
  */
 const AT_ONCE_STEPS = 100
 const AT_ONCE_STEPS_A_SESSION = 4
-/** The share of the snapshot isolation budget that may be spent looking for a serial order. */
+/**
+ * The fraction of a snapshot isolation check's budget that is first spent looking for a serial order. That search is
+ * cheaper, and a serial order also proves snapshot isolation.
+ */
 const SERIAL_SHARE = 0.2
 
 /**

@@ -13,8 +13,8 @@ export const isolationLevels = [
 ] as const
 
 /**
- * An isolation level as Biswas and Enea define it, which always respects session order. `serializable` here is therefore
- * `strong-session-serializable` in the lattice of consistency models.
+ * An isolation level as Biswas and Enea define it. Every level also requires each session's transactions to stay in
+ * order, so `serializable` here corresponds to the `ConsistencyModel` `strong-session-serializable`.
  */
 export type IsolationLevel = (typeof isolationLevels)[number]
 
@@ -27,7 +27,7 @@ const models = {
   serializable: 'strong-session-serializable',
 } as const satisfies Record<IsolationLevel, ConsistencyModel>
 
-/** The level's name in the lattice of consistency models. */
+/** Returns the `ConsistencyModel` that is equivalent to an isolation level. */
 export function consistencyModelOf(level: IsolationLevel): ConsistencyModel {
   return models[level]
 }

@@ -8,7 +8,7 @@ import type { IsolationLevel } from './isolation-level.ts'
  */
 export interface IsolationResult extends CheckResult {
   readonly level: IsolationLevel
-  /** The level's name in the lattice of consistency models. */
+  /** The `ConsistencyModel` that is equivalent to the checked isolation level. */
   readonly model: ConsistencyModel
   /**
    * If the anomaly is a cycle of transactions: how many of its edges were inferred by the checker, rather than given by

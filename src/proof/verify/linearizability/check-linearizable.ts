@@ -31,8 +31,9 @@ export type AnyModel<Input, Output> =
  * if (result.verdict === 'invalid') console.error(result.witness.drawing)
  * ```
  *
- * A history from a file needs one of `models`. A history from a `HistoryRecorder` may also use your own
- * model. `invalid` is certain for what was recorded, and so is `valid`, except for what the model omits.
+ * A history from a file needs one of the built-in `models`. A history from a `HistoryRecorder` may also use your own
+ * model. Both `valid` and `invalid` are exact for the recorded history, but `valid` says nothing about behavior that
+ * the model leaves out.
  */
 export function checkLinearizable(
   history: RecordedHistory,
@@ -195,7 +196,7 @@ class OpenPart<Input, Output> {
 
   invalid(): PartResult {
     const base = this.#base()
-    // Release the search first, because building the counterexample runs more searches that need its memory.
+    // Free the finished search's memory before building the counterexample, which runs further searches.
     this.#search = undefined
     return { verdict: 'invalid', witness: describeWitness(this.#part, this.#model), ...base }
   }

@@ -19,7 +19,7 @@ export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
   },
   observes: (input) => input.kind === 'get',
   prepare: (operations, keys) => ({
-    // Compile the model again for each subset of operations, because the known versions and values depend on it.
+    // Compile the model for just the `chosen` operations, because they determine which versions and values are known.
     search(chosen) {
       const some = Array.from(chosen, (place) => operations[place]!)
       const intervals = some.map(({ call, outcome, return: returned }) => ({
@@ -76,7 +76,10 @@ class KeyValuePartition implements CompiledModel<State> {
   readonly #keys: readonly string[]
   readonly #steps: readonly Step[]
   readonly #predecessors: readonly (readonly number[])[]
-  /** For each key, the versions that acknowledged writes were given: no other write has them. */
+  /**
+   * For each key, the versions that acknowledged writes reported. A write with an unknown version cannot have one of
+   * these.
+   */
   readonly #told: readonly ReadonlySet<number>[]
   readonly #valueTexts: string[] = ['', 'a value that nobody read']
   readonly #facts: Facts
@@ -268,8 +271,8 @@ class KeyValuePartition implements CompiledModel<State> {
       }
       return differs ? learned : undefined
     }
-    // A failed comparison needs some key whose version differs. A key whose version is unknown is assumed to differ,
-    // which may miss a violation, but never reports a false one.
+    // The commit's comparison failed, so at least one key must differ from its expected version. A key with an unknown
+    // version is assumed to differ. That can miss a violation, but never reports a false one.
     for (const { key, version } of comparisons) {
       const register = state[key]!
       const current = register.value === ABSENT ? ABSENT : register.version
@@ -366,8 +369,8 @@ function writesByVersion(steps: readonly Step[], keys: number): VersionedWrite[]
 }
 
 /**
- * Derives each operation's predecessors from versions. An acknowledged write follows the previous write of the same key, and
- * every operation that saw an older version.
+ * Uses the reported versions to list, for each operation, the operations that must precede it. An acknowledged write
+ * must come after the key's previous write, and after every operation that saw an older version of the key.
  */
 function predecessorsOf(steps: readonly Step[], writes: readonly VersionedWrite[][]): number[][] {
   const predecessors: number[][] = steps.map(() => [])

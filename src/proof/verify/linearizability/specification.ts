@@ -18,9 +18,10 @@ export interface Specification<Input, Output> {
    */
   observes(input: Input, output: Output | undefined): boolean
   /**
-   * Compiles the operations of one independent part of a history for searching. `skippable` is 1 for each operation
-   * with an unknown outcome that, if it took effect at all, did so by its return. An implementation may ignore this,
-   * and let it take effect later too.
+   * Compiles one independent part of a history for the search.
+   *
+   * An operation with an unknown outcome can normally take effect at any time after its call. A 1 in `skippable`
+   * narrows that to before its recorded return, or never. Implementations are free to ignore `skippable`.
    */
   prepare(
     operations: readonly Operation<Input, Output>[],

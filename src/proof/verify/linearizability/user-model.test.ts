@@ -52,7 +52,8 @@ describe("a user's own model", () => {
         return content.sort().join() === output?.toSorted().join() ? state : refused
       },
     }
-    // All calls are concurrent: there are 40,320 orders, but only one state per multiset of operations.
+    // Eight concurrent adds have 40,320 orders. The search stays small because the state depends only on which elements
+    // were added, not on their order.
     const open = ['a', 'b', 'a', 'b', 'a', 'b', 'a', 'b'].map((add, process) =>
       recorder.start(process, { add }),
     )
@@ -81,7 +82,10 @@ describe("a user's own model", () => {
 })
 
 describe('a budget', () => {
-  /** Many concurrent additions, which are indistinguishable until the sum is read. */
+  /**
+   * Builds a history that is expensive to check: a read of `sum` overlaps 18 additions, and could have seen any subset
+   * of them.
+   */
   function hard(
     key: string,
     sum: number,

@@ -17,15 +17,15 @@ interface Zone {
 }
 
 /**
- * Detects without a search that the values of one key cannot be ordered (the zones of Gibbons and Korach
- * 1997). A value exists for one interval. If the first return among its operations precedes their last call,
- * the value existed for all the time in between. Such a forward zone cannot:
+ * Detects some linearizability violations on one key without a search (Gibbons and Korach 1997). A result of false is
+ * inconclusive.
  *
- * - overlap another forward zone;
- * - contain the common overlap of another value's operations;
- * - contain a write of any other value.
+ * Consider a value's write and all its reads. If one of them returned before another was called, the key held that
+ * value from the first return to the last call. That interval is a "forward zone". It is a violation if a forward zone:
  *
- * This is only a hint. If it finds nothing, the search decides.
+ * - overlaps another forward zone;
+ * - contains the interval during which all operations on another value were in flight;
+ * - contains a write of any other value.
  */
 export function zonesContradict(values: readonly ValueSpan[], writes: readonly Span[]): boolean {
   const forward: Zone[] = []

@@ -3,8 +3,8 @@ import { equalValues } from '../history/value/equal-values.ts'
 import type { MicroOperation, Transaction } from '../transactions/transaction.ts'
 
 /**
- * Shared by the brute-force definitions of consistency models in tests. A key's value is the list of its
- * writes, and a register's value is the last element.
+ * Helpers shared by the brute-force consistency checkers that tests use as a reference. They model each key as the list
+ * of values written to it. A register's current value is the last element of that list.
  */
 
 export type Order = 'none' | 'process' | 'realtime'
@@ -14,9 +14,12 @@ export type Keys = ReadonlyMap<string, readonly HistoryValue[]>
 export type Accepts = (written: Keys) => boolean
 
 /**
- * Accepts the version orders that the register options assume. With `writesFollowReads`, a transaction writes
- * a newer version than it read. With `sequentialKeys` (`process`) or `linearizableKeys` (`realtime`), a later
- * transaction never reads an older version than an earlier one read or wrote, and writes a newer one.
+ * Returns a predicate that tests whether an order of each key's versions satisfies the checker's assumptions about
+ * registers.
+ *
+ * With `writesFollowReads`, a transaction must write a newer version than it read. `order` stands for the option
+ * `sequentialKeys` (`process`) or `linearizableKeys` (`realtime`). If transaction A precedes B in that order, B must
+ * read a version at least as new as any that A read or wrote, and must write a strictly newer one.
  */
 export function keepsKeys(
   transactions: readonly Transaction[],
@@ -55,8 +58,8 @@ export function keepsKeys(
 }
 
 /**
- * For each read of `key` before the transaction's own first write, the number of writes that the read saw. Empty
- * unless the transaction committed.
+ * Returns the position in `values` (from 1; 0 is the initial state) of each value that the transaction read from `key`
+ * before first writing that key. Empty unless the transaction committed.
  */
 function placesRead(
   { operations, outcome }: Transaction,

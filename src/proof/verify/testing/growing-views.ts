@@ -57,7 +57,7 @@ function readsGrowing(
     views.some(
       (view) =>
         seen.every((each) => view.includes(each)) &&
-        // The last argument is the state to which the transaction's own writes are applied.
+        // `states[at]` is the state just before this transaction commits, to which its own writes are applied.
         readsSome(transaction, step, [viewOf(view, committed, states)], states[at]!) &&
         search(step + 1, view),
     )

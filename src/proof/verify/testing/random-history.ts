@@ -37,8 +37,8 @@ type Mutable = {
 interface Call {
   readonly operation: Mutable
   /**
-   * Applies the call to the store and returns its result. If the client sees an unknown outcome, it may run later or
-   * never.
+   * Applies the call to the store and returns its result. For a call with an unknown outcome, this function may run
+   * after the client has given up, or never.
    */
   apply: (() => KeyValueOutput) | undefined
   answer: KeyValueOutput | undefined

@@ -94,7 +94,8 @@ function ordersOf(
       return
     }
     for (const next of left) {
-      // Prunes the search: every list read that is longer than the order so far must have `next` as its next element.
+      // Prune the search. If a read returned a list that is longer than `order`, that list dictates which write comes
+      // next.
       const tells = ({ value, own }: Read): boolean =>
         Array.isArray(value) && own.length === 0 && value.length > order.length
       const isRead = reads.every(
@@ -156,7 +157,10 @@ function keeps(guarantee: SessionGuarantee, reads: readonly Read[], order: reado
   }
 }
 
-/** Finds the writes, to any key, that a client made after one of its `reads` of a key. */
+/**
+ * Returns the pairs of writes that writes-follow-reads orders: a write that one of `reads` saw, and a later write by
+ * the reading client, to any key.
+ */
 const writesThatFollow = (
   reads: readonly Read[],
   done: readonly Transaction[],

@@ -75,8 +75,9 @@ export function hasSnapshotOrder(
 }
 
 /**
- * Update serializability: whether the writing transactions have a serial order, and each read-only transaction fits
- * into some such order that has the same versions of all keys.
+ * Checks update serializability. The writing transactions must have a serial order. Each read-only transaction, taken
+ * separately, must also fit into a serial order with the writers. All these orders must agree on the sequence of writes
+ * to each key.
  */
 export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Accepts = () => true): boolean {
   const all = possible(transactions)
@@ -118,8 +119,8 @@ const visibilityRules = {
     ConsistencyModel,
     {
       /**
-       * The order to respect: none, per client or real time. A transaction that precedes another in it must commit
-       * first, and be visible to the other.
+       * The order that the model respects: none, each client's call order, or real time. If A precedes B in that order,
+       * A must commit before B and be visible to B.
        */
       readonly order: Order
       /**
@@ -236,8 +237,9 @@ function view(
 }
 
 /**
- * Whether a step's read matches the key's value in one of `states`, followed by the transaction's own earlier writes.
- * If the transaction wrote the key before it first read it, `installedUpon` is used instead of `states`.
+ * Whether the read at `step` could have come from one of the store's `states`, after adding the transaction's own
+ * earlier writes. If the transaction wrote the key before first reading it, the only candidate is `installedUpon`, the
+ * state on which the transaction commits.
  */
 export function readsSome(
   { operations, outcome }: Transaction,
@@ -266,8 +268,8 @@ function run({ operations, outcome }: Transaction, before: Keys, installed: Keys
   for (const operation of operations) {
     const key = String(operation.key)
     if (operation.kind === 'read') {
-      // If the transaction appended before it first read the list, the read shows the version that it commits. That
-      // version contains all earlier commits' elements, so the snapshot must contain them too.
+      // If the transaction appended to a list before first reading it, the read must show every element committed
+      // before that append. So the transaction's snapshot of the list must not be stale.
       const ownFirst = readsOwnFirst({ operations }, key)
       const seesInstalled = lengthOf(before, key) === lengthOf(installed, key)
       if (outcome === 'ok' && ownFirst && !seesInstalled) return undefined

@@ -33,13 +33,16 @@ export type StoreFault =
 interface Element {
   readonly value: HistoryValue
   readonly site: 0 | 1
-  /** The sequence number of the commit at its site. */
+  /**
+   * The sequence number of the commit that wrote this element. Each of the two simulated replicas (`site`) counts its
+   * own commits.
+   */
   readonly commit: number
 }
 
 /**
- * For tests: a small multi-version store of lists, or of registers, whose value is the last element. Keys hold elements
- * in commit order, so a snapshot sees a prefix of each list.
+ * A small multi-version store for tests. Each key holds a list of elements in commit order, so a snapshot sees a prefix
+ * of the list. A register is modeled as the list's last element.
  */
 export class TransactionStore {
   readonly isolation: StoreIsolation

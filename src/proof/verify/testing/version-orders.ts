@@ -34,11 +34,13 @@ interface Dependency {
 type Level = (dependencies: readonly Dependency[], committed: readonly Transaction[], order: Order) => boolean
 
 /**
- * PL-2+, consistent view: every read is of a committed, final version (G1a, G1b), no cycle consists only of `ww` and
- * `wr` edges (G1c), and no cycle has exactly one `rw` edge (G-single; section 4.1). If an order counts as a dependency,
- * this is the "strong session" variant. PL-FCV, forward consistent view (section 4.3), is equivalent for a history
- * without start times. It adds dependencies on the transactions that committed before a start, which can only add
- * cycles, and it adds none if all transactions started before the first commit.
+ * Checks Adya's consistent view (PL-2+, section 4.1). It forbids reads of aborted or intermediate versions (G1a, G1b),
+ * and dependency cycles with no anti-dependency (G1c) or exactly one (G-single). With client order as `order`, it
+ * checks the "strong session" variant.
+ *
+ * It also serves for forward consistent view (PL-FCV, section 4.3), which additionally makes a transaction depend on
+ * those that committed before it started. Histories have no start times, so we can assume that all transactions started
+ * before the first commit, which adds no dependency.
  */
 export const consistentView: Level = (dependencies, committed, order) => {
   const steps = stepsOf(dependencies, committed, order)
@@ -48,9 +50,11 @@ export const consistentView: Level = (dependencies, committed, order) => {
 }
 
 /**
- * PL-2L, monotonic view: G1 is prohibited, and once a transaction has seen an effect of another, none of its later
- * reads misses an effect of that transaction or of its dependencies. A violation is G-monotonic (section 4.2): the
- * transaction, unfolded into its sequential steps, is in a cycle with exactly one `rw` edge, which is its own.
+ * Checks Adya's monotonic view (PL-2L, section 4.2). It requires read committed (no G1), plus one rule: once
+ * transaction T has seen an effect of U, T's later reads must see all effects of U and of U's dependencies.
+ *
+ * To find a violation (G-monotonic), split T into one graph node per step, and look for a cycle whose only
+ * anti-dependency (`rw` edge) starts at one of those steps.
  */
 export const monotonicView: Level = (dependencies, committed, order) => {
   const steps = stepsOf(dependencies, committed, order)
@@ -137,8 +141,8 @@ function dependenciesAt(
         own.push(operation.value)
         continue
       }
-      // Find the versions that this read could have seen. The value read must be the version followed by the reader's
-      // own writes. The version that the reader itself commits is excluded.
+      // Find the versions that this read could have seen: those that equal the value read once the reader's own earlier
+      // writes are applied. Exclude the version that the reader itself commits.
       const place = writers.indexOf(reader)
       const found = versions.flatMap((version, at) =>
         reads(operation, [...version, ...own]) &&
@@ -189,8 +193,8 @@ export function hasWriteOrder(
   order: Order,
   accepts?: Accepts,
 ): boolean {
-  // Constraints on the version order (`accepts`) also apply to versions that were read and then rolled back, so aborted
-  // transactions are included when there are such constraints.
+  // If `accepts` constrains the version order, include aborted transactions too. Their versions can be read before the
+  // rollback, so the constraints also apply to them.
   const all = accepts === undefined ? possible(transactions) : transactions
   return subsets(all.filter(({ outcome }) => outcome === 'unknown')).some((aborted) =>
     permutations(all.filter((each) => !aborted.includes(each))).some((committed) => {

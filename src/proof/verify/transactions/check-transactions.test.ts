@@ -246,7 +246,8 @@ describe('one anomaly each, of lists', () => {
   })
 
   test('G2-item-process and G2-item-realtime: two missed writes, closed by the order of a client, or of time', () => {
-    // `last` misses the append of `long` to x, and `long` misses the append of `first` to y.
+    // Two anti-dependencies: transaction `last` does not see `long`'s append to x, and `long` does not see `first`'s
+    // append to y.
     const first = steps(['append', 'y', 1])
     const long = steps(['r', 'y', []], ['append', 'x', 1])
     const last = steps(['r', 'x', []])

@@ -203,8 +203,9 @@ class Check {
   }
 
   /**
-   * Runs further checks to establish which consistency models hold, for histories whose inferred dependencies can
-   * refute a model but not confirm it. Returns undefined if no further check is needed, or the budget is spent.
+   * Tries to confirm consistency models with further checks. This is needed when some dependencies could not be
+   * inferred, because finding no cycle then proves nothing. Returns undefined if no further check is needed, or the
+   * budget is spent.
    */
   #decide(found: Found): Decided | undefined {
     if (this.#effort.isOver || found.inference === undefined) return undefined
@@ -212,10 +213,10 @@ class Check {
   }
 
   /**
-   * Establishes which consistency models a list-append history satisfies. Without a dependency cycle, the transactions
-   * have a serial order. With one, a weaker model holds if the appends that were never read can be ordered without
-   * creating a cycle that the model forbids. Read uncommitted is a special case, because values that were read may have
-   * been rolled back.
+   * Determines which consistency models a list-append history satisfies. If there is no dependency cycle, the
+   * transactions have a serial order. Otherwise, a weaker model holds if the unread appends can be ordered without
+   * creating a cycle that the model forbids. Read uncommitted is left unconfirmed if the reads may show appends that
+   * were later rolled back.
    */
   #decideLists(found: Found): Decided | undefined {
     const { cycles, inference } = found
@@ -267,8 +268,8 @@ class Check {
   }
 
   /**
-   * Adds anti-dependency edges from readers to the later appends that they missed. They matter only for classifying
-   * cycles, so they are added only if the graph has a cycle, which is rare.
+   * Adds an anti-dependency edge from each reader to the later appends that it did not see. These edges only help to
+   * classify existing cycles, so the work is skipped in the common case of a graph without cycles.
    */
   #complete({ graph: builder, linkMissed }: Inference, graph: Graph, effort: Effort): Graph {
     if (linkMissed === undefined) return graph
@@ -353,8 +354,8 @@ class Check {
   }
 
   /**
-   * Whether the requested consistency model, or a stronger one, was found possible. Some models can only be refuted
-   * directly, so they are confirmed only through a stronger one.
+   * Whether the history may satisfy the requested consistency model, because that model or a stronger one passed its
+   * check. Stronger models count because some models have no check that can confirm them.
    */
   #isPossible({ strongestPossible }: ModelStanding): boolean {
     return strongestPossible.some((model) => model === this.#model || impliedModels(model).has(this.#model))

@@ -41,7 +41,10 @@ export class Effort {
     return this.#budget.steps !== undefined || this.#budget.isOver !== undefined
   }
 
-  /** The remaining budget, for a check that does its own counting. Report its use with `note`. */
+  /**
+   * Returns the remaining budget, capped at `stepsMax`, for a sub-check that counts its own steps. Afterwards, pass
+   * what the sub-check spent to `note`.
+   */
   rest(stepsMax: number): Budget {
     const { steps = STEPS, memoryBytes = MEMORY_BYTES, isOver } = this.#budget
     return {

@@ -19,10 +19,13 @@ import type { RegisterOptions } from './inference/register.ts'
 import { readTransactions, type Transaction } from './transaction.ts'
 
 /**
- * Compares the checker with brute-force definitions on small random histories. `invalid` must always be
- * right. A satisfied model must be right if no transaction contradicts itself. For registers, and for lists
- * whose full write order was read, nothing may stay undecided. The seeds are fixed; for more histories set
- * `DURE_TRANSACTION_HISTORIES=100000`.
+ * Compares the checker with brute-force definitions of the consistency models, on small random histories.
+ *
+ * Every reported violation must be real. Every model reported as satisfied must really hold, unless a transaction
+ * contradicts itself. The checker must reach a verdict for register histories, and for list histories whose reads
+ * reveal the full write order.
+ *
+ * The seeds are fixed. For more histories, set `DURE_TRANSACTION_HISTORIES=100000`.
  */
 type Definition = readonly [
   ConsistencyModel,
@@ -130,7 +133,7 @@ const families: readonly Family[] = [
   },
 ]
 
-/** Histories per family. */
+/** The number of random histories to generate for each test configuration. */
 const histories = Number(process.env.DURE_TRANSACTION_HISTORIES ?? 200)
 const costlyEvery = process.env.DURE_TRANSACTION_HISTORIES === undefined ? 5 : 3
 
@@ -175,8 +178,8 @@ describe.each(families)(
         const transactions = readTransactions(history)
         const accepts = workload === 'rw-register' ? takenForGranted(options, transactions) : undefined
         const isWhole = readAllAtEnd && !counts.has('internal')
-        // Whether the models that the checker reports as satisfied must really hold. That is not required with register
-        // options, whose assumptions about keys can be false and are not verified by the checker's search.
+        // Whether to verify the models that the checker reports as satisfied. Skip that if register options are set:
+        // they are assumptions that the checker's search does not verify, and a random history can break them.
         const isTold = !counts.has('internal') && family.options === undefined
         const isSearched = workload === 'rw-register' && family.options === undefined
         const satisfied = new Set(
@@ -207,8 +210,8 @@ describe.each(families)(
         for (const [model, isAllowed] of inPart) {
           if (models.violated.includes(model)) hold(model, isAllowed(transactions, accepts))
         }
-        // Requesting a model by name enables more checks. Its `valid` verdict must be right if the history is fully
-        // known.
+        // Also request one model explicitly, which makes the checker run extra checks for it. Compare the verdict with
+        // brute force. A `valid` verdict is compared only if the history gives the checker enough information.
         const [claimed, isClaimAllowed] = inPart[Math.floor(seed / costlyEvery) % inPart.length]!
         const { verdict } = checkTransactions(history, { workload, consistency: claimed, ...options })
         if (verdict === 'invalid' || (verdict === 'valid' && (isWhole || isSearched || isTold))) {

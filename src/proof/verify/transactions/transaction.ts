@@ -25,8 +25,8 @@ export interface Transaction {
   /** The `index` of its call event. */
   readonly call: number
   /**
-   * The index of the transaction's `ok` or `fail` event. Undefined if its outcome is unknown, so that it may still take
-   * effect at any later time.
+   * The index of the transaction's `ok` or `fail` event. Undefined if the outcome is unknown, in which case the
+   * transaction may take effect at any time after its call.
    */
   readonly return: number | undefined
 }
@@ -52,9 +52,9 @@ export interface WriteOperation {
 }
 
 /**
- * Reads the transactions of a history whose values are lists of steps: `['append', key, element]`, `['w',
- * key, value]`, `['r', key, found]`. Other values are skipped for a named process such as a nemesis, and
- * throw a `HistoryError` for a client.
+ * Extracts the transactions from a history. Each operation's value must be a list of steps: `['append', key, element]`,
+ * `['w', key, value]` or `['r', key, found]`. Any other value throws a `HistoryError`, unless its process has a name
+ * instead of a client number, like the fault injector `nemesis`. Such operations are skipped.
  */
 export function readTransactions(history: RecordedHistory): Transaction[] {
   const transactions: Transaction[] = []
@@ -87,7 +87,7 @@ export function readAnswers({ events }: RecordedHistory): Transaction[] {
 
 function readTransaction(operation: RecordedOperation, index: number): Transaction {
   const committed = operation.outcome === 'ok'
-  // The call holds what the client requested, and the return of a commit holds what it read.
+  // Take a committed transaction's steps from its response, which includes the values read. Otherwise use the request.
   const isAnswered = committed && operation.answer != null
   const steps = isAnswered ? operation.answer : operation.value
   const event = isAnswered ? operation.return! : operation.call
@@ -129,8 +129,8 @@ function requireNoOpenRead(operation: RecordedOperation, operations: readonly Mi
 }
 
 /**
- * Request and response must have the same steps, or the check would judge a request that the client never
- * made.
+ * Throws if a transaction's response lists different steps than its request. Otherwise the checker would judge a
+ * transaction that the client never requested.
  */
 function requireSameSteps(
   operation: RecordedOperation,

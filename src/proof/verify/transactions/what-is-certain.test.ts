@@ -315,8 +315,9 @@ describe('single objects', () => {
   })
 
   test('causal consistency is not taken for PRAM', () => {
-    // The reader sees the append of `first` to x, but not its earlier append to y. PRAM forbids that. Causal
-    // consistency allows it, because the reader counts as having seen only `second`, the last writer of x.
+    // Transaction `first` appends to y and then to x, and the reader sees only the append to x. PRAM (per-writer FIFO
+    // order) forbids that. Causal consistency allows it, because the read depends only on `second`, the last writer of
+    // x.
     const first = steps(['append', 'y', 1], ['append', 'x', 1])
     const second = steps(['append', 'x', 2])
     const history = recordedHistory(

@@ -9,7 +9,7 @@ import { checkWatched } from './check-watched.ts'
 
 type Change = readonly [name: string, value: number, version: number]
 
-/** Sequential writes, followed by the changes that each watcher received. */
+/** Builds and checks a history in which `writes` run sequentially, and each watcher then receives the given changes. */
 function check(
   writes: readonly { readonly change: Change; readonly type?: 'ok' | 'fail' | 'info' }[],
   watchers: Readonly<Record<string, readonly (readonly Change[] | 'compacted')[]>>,
@@ -73,7 +73,7 @@ describe('watches', () => {
 
   it('that began anew must show what was called since', () => {
     const watcher = (shown: readonly Change[]) => ({ one: ['compacted' as const, shown] })
-    // All writes were called before the watcher restarted, so it is valid for it to receive only the last one.
+    // The watcher restarted after all writes were called, so it may skip every write but the last.
     expect(check(written, watcher([LAST])).verdict).toBe('valid')
     const about = { process: 'w', f: 'watch', key: 'w', value: null }
     const call = (process: number, f: string, change: Change) => [
@@ -148,7 +148,10 @@ describe('watches', () => {
   })
 })
 
-/** Partly concurrent writes, and two watchers that mostly receive them correctly and may have to restart. */
+/**
+ * Generates a random history of partly concurrent writes and two watchers. The watchers usually receive the right
+ * changes, and sometimes have to restart.
+ */
 function anyWatches(seed: number): HistoryEvent[] {
   const random = seededRandom(seed)
   const below = (count: number): number => Math.floor(random() * count)

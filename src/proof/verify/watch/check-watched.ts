@@ -24,7 +24,7 @@ interface Shown {
   readonly change: string
   /** A string that identifies the write that caused the change. */
   readonly written: string
-  /** The call event of the watch that received the change. */
+  /** The index of the call event of the watch that received this change. */
   readonly by: number
 }
 
@@ -35,8 +35,8 @@ interface Shown {
 interface Run {
   readonly watcher: string
   /**
-   * The watcher must receive every write that was called after this event. It is -1 for a watcher that began at the
-   * starting position that all watchers share.
+   * The index of the event at which the watcher restarted, or -1 if it has watched from the beginning. It must receive
+   * every write that was called after this event.
    */
   readonly after: number
   readonly shown: Shown[]
@@ -52,10 +52,12 @@ interface Run {
  * // { f: 'last', value: ['z', 0] } is the final write; it is repeated if a watcher restarted after it
  * ```
  *
- * All watchers start at the same position, and each watch resumes where its watcher's last one ended. After a
- * watch fails as `compacted`, its watcher restarts from a position taken during that call. All watchers must
- * agree on which change follows which. A watcher that received a last write must have received every earlier
- * acknowledged write that was called after it started. Each value is written once.
+ * The history must write each value only once. All watchers start at the same position, and each watch call resumes
+ * where that watcher's previous call ended. After a `compacted` error, the watcher restarts from a position taken
+ * during the failed call.
+ *
+ * All watchers must agree on the order of changes. A watcher that received the final marker write (`last`) must also
+ * have received every earlier acknowledged write that was called after the watcher started.
  */
 export function checkWatched(history: RecordedHistory): WatchedResult {
   const operations = pairEvents(history)

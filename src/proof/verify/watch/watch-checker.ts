@@ -5,9 +5,9 @@ export interface WatchedChange {
   readonly key: Uint8Array
   /** Undefined for a deletion. */
   readonly value: Uint8Array | undefined
-  /** The commit's position in the commit order. All changes of one commit share it. */
+  /** The sequence number of the commit that made this change. All changes of one commit share it. */
   readonly version: number
-  /** Its number among the changes of its commit, from 1. */
+  /** The 1-based position of this change within its commit. */
   readonly ordinal: number
 }
 

@@ -25,8 +25,8 @@ const LAST_TURN_MS = 20
 interface Had {
   readonly claim: Claim
   /**
-   * Runs a commit on behalf of a remote lock holder, passing it the claims (proofs of ownership) that the holder's
-   * token represents. A remote holder's own `claim` is only that token.
+   * Runs `commit` under a lock that was acquired through the remote API. Such a holder has only a fencing token, so
+   * this looks up the claims (proofs of ownership) that the transaction needs.
    */
   holding?(commit: (claims: readonly Claim[]) => Promise<void>, timeoutMs: number): Promise<void>
   end(): Promise<unknown>
@@ -54,7 +54,7 @@ const workloadOf = (
      * The lock or leadership that each worker used last, which it may have lost since. It is kept to test stale writes.
      */
     const late = new Map<number, Had>()
-    // Lock names cannot contain zero bytes, and keyspace names cannot contain slashes.
+    // Derive a name from the run's prefix that is valid for both a lock (no zero bytes) and a keyspace (no slashes).
     const place = prefix.replaceAll('/', '-')
     return {
       load: {
@@ -88,7 +88,8 @@ const workloadOf = (
             const had = held.get(worker) ?? late.get(worker)!
             const { claim } = had
             late.set(worker, had)
-            // Forget a lock that is released or lost. The current call still uses a lost lock, which tests fencing.
+            // Stop tracking the lock if it is being released or was lost. The write below still goes ahead with a lost
+            // lock, to test that fencing rejects it.
             if (f === 'release' || claim.signal.aborted) held.delete(worker)
             if (f === 'release') {
               await had.end()
@@ -193,7 +194,7 @@ export const remoteLocks: Workload = workloadOf(
     return {
       claim: { token, signal: lost.signal },
       async holding(commit, timeoutMs) {
-        // The heartbeat races with the commit on purpose.
+        // Renew the lease concurrently with the commit, to test the race between them.
         const heartbeat = locks.remote.heartbeat(lock, undefined, { timeoutMs }).catch((error: unknown) => {
           if (hasCode(error, 'lease-lost')) lost.abort(error)
         })

@@ -13,15 +13,17 @@ import { FlakyDatabase } from './flaky-database.ts'
 /** After the faults are healed, the run counts as stalled if no prepared transaction is resolved for this long. */
 const END_MS_MAX = 30_000
 const MEAN_MS = 100
-/** The share of transactions during which the process dies, and how soon it dies. */
+/**
+ * The fraction of transactions during which the process crashes. The crash comes within `DEATH_MS_MAX` of the start.
+ */
 const DEATH_RATE = 0.1
 const DEATH_MS_MAX = 120
 /** The share of transactions whose caller dies before it sees the outcome. */
 const UNHEARD_RATE = 0.1
 
 /**
- * Tests the two-phase commit of `dure.databases` on two simulated databases. Commit decisions are kept in the store
- * under test. Under faults that would make three-phase commit inconsistent, this protocol must block instead.
+ * Tests the two-phase commit of `dure.databases` on two simulated databases, with commit decisions kept in the store
+ * under test. Faults may block a transaction, but must never make it commit in only one database.
  */
 export const databases: Workload = {
   name: 'databases',

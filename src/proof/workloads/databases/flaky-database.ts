@@ -7,7 +7,9 @@ const LOST_RATE = 0.03
 const SLOW_RATE = 0.05
 const WAY_MS_MAX = 40
 const SLOW_MS_MAX = 3_000
-/** A process that was presumed dead resumes within this time, and acts on the responses that were in flight. */
+/**
+ * The maximum time for which a "dead" process is paused. It then resumes and handles the responses that were in flight.
+ */
 const PAUSE_MS_MAX = 5_000
 
 /** A model of a database behind an unreliable network. It stores numbers and supports prepared transactions. */

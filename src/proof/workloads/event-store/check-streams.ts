@@ -153,7 +153,10 @@ function decisionsOf(history: RecordedHistory): ReturnType<typeof operationsOf> 
   })
 }
 
-/** The number of events of a stream that were acknowledged before a call. */
+/**
+ * Returns a function that gives a stream's minimum length at a point in the history, based on the appends that were
+ * acknowledged before that point.
+ */
 function acknowledgedLengths(
   decisions: ReturnType<typeof operationsOf>,
   places: ReadonlyMap<number, { readonly stream: string; readonly number: number }>,

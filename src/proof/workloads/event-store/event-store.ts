@@ -32,9 +32,12 @@ function consumed(state: Digest): number {
 const streamOf = (value: number): string => `${value % STREAMS}`
 
 /**
- * Two releases of a program make concurrent decisions on a few streams. Each event records the state that its decision
- * saw. Some decisions are requested twice with one idempotency key, and some simultaneously, so that they share a
- * commit. In the end, each decision must have seen exactly the events before its own.
+ * A workload in which two releases of an application run concurrent commands ("decisions") that append events to a few
+ * streams. Some commands are sent twice with one idempotency key, and some are sent simultaneously so that they share a
+ * commit.
+ *
+ * Each event records the stream state that its command saw. The check requires that state to reflect exactly the
+ * stream's earlier events.
  */
 export const eventStore: Workload = {
   name: 'event-store',

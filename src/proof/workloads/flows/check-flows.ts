@@ -8,7 +8,10 @@ interface Found {
   /** The state of each saga, by id. The id `loop` is the saga that restarts itself with continue-as-new. */
   readonly states: ReadonlyMap<string, string>
   readonly results: ReadonlyMap<string, readonly (number | null)[]>
-  /** How often each job that confirms itself with `tx.confirm` had its effect, keyed by `saga/index`. */
+  /**
+   * The number of times that each job's effect was applied, keyed by `saga/index`. It covers only jobs that commit
+   * their effect and their completion together (`tx.confirm`).
+   */
   readonly effects: ReadonlyMap<string, number>
   /** The number of jobs that have not ended. */
   readonly jobs: number

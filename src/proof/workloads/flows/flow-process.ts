@@ -20,7 +20,10 @@ const STOP = -1
 /** A number of saga steps that makes the journal too long to delete in the single commit of a continue-as-new. */
 const LONG_JOURNAL = 34
 
-/** The number of jobs that a saga fans out to. Some sagas get 65, which take two commits to enqueue. */
+/**
+ * The number of jobs that a saga fans out to. Some sagas get 65 jobs, to test a fan-out that is too large for one
+ * commit.
+ */
 export const jobCountOf = (saga: number): number => (saga % 8 === 2 ? 65 : 1 + (saga % 4))
 /** Whether the first job of the saga is dead-lettered. */
 export const alwaysFails = (saga: number): boolean => saga % 5 === 3
@@ -90,7 +93,10 @@ export class FlowProcess {
     for (const _ of [1, 2]) await run.send('number', value, { idempotencyKey: `${value}`, timeoutMs })
   }
 
-  /** Simulates a crash: the process's work passes to others, and it does not notice for a while. */
+  /**
+   * Simulates the loss of this process's session. Other processes take over its work, while its own workers keep
+   * running for `UNAWARE_MS`.
+   */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())
@@ -101,7 +107,10 @@ export class FlowProcess {
     await this.#session.close()
   }
 
-  /** The final state. Throws until all sagas have ended, unless `isLate` says that the remaining ones never will. */
+  /**
+   * Returns the workload's final state. If sagas are still running, it throws so that the caller retries, unless
+   * `isLate` reports that they have stalled.
+   */
   async ended(timeoutMs: number, isLate: (left: number) => boolean): Promise<HistoryValue> {
     const loop = await this.#loop.start([], { id: 'loop', timeoutMs })
     const { state: loopState, generation = 0 } = (await loop.state({ timeoutMs }))!
@@ -118,7 +127,8 @@ export class FlowProcess {
     // none left.
     const { waiting, delayed, running } = await this.#parts.count({ timeoutMs })
     const jobs = waiting + delayed + running
-    // Subtracting `generation` makes each continue-as-new of the looping saga count as progress for the stall detector.
+    // The stall detector (`isLate`) treats a change in its argument as progress. Include `generation`, so that each
+    // continue-as-new of the looping saga counts as progress.
     if (left > 0 && !isLate(1_000_000 + left + jobs - generation))
       throw new DureError('unavailable', `${left} sagas have not ended`)
     const results = new Map<string, HistoryValue>()
@@ -160,8 +170,8 @@ async function collect(steps: Steps, numbers: readonly number[]): Promise<readon
   if (next === STOP) return numbers
   if (next % 7 === 3)
     await Promise.all(Array.from({ length: LONG_JOURNAL }, (_, i) => steps.step(`padding ${i}`, () => next)))
-  // Checks that continue-as-new clears the journal: a step record left from an earlier run would return that run's
-  // number.
+  // Tests that continue-as-new clears the saga's journal. If the previous run's record of this step survived, the step
+  // would replay the old number instead of returning `next`.
   const stored = await steps.step('store', () => next)
   // The losing branch of this race may receive the next message. Continue-as-new must still carry that message over.
   if (next % 3 === 0)

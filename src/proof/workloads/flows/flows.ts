@@ -12,7 +12,7 @@ import { FlowProcess } from './flow-process.ts'
 const END_MS_MAX = 40_000
 /** The mean interval between calls. Each call causes many commits. */
 const MEAN_MS = 200
-/** The number of clients that also run workers. */
+/** The number of test clients that also run saga and job workers. */
 const WORKING = 3
 
 /**

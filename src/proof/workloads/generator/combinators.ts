@@ -26,7 +26,10 @@ export function eachWorker(make: (worker: number) => Generator): Generator {
   return { next: (asking) => (own[asking.worker] ??= make(asking.worker)).next(asking) }
 }
 
-/** The first worker repeats the request until `isOver` returns true. Used for operations that must succeed once. */
+/**
+ * Makes worker 0 repeat the request until `isOver` returns true; other workers get no calls. Used for operations that
+ * must succeed once.
+ */
 export function until(isOver: () => boolean, request: () => Request): Generator {
   let hasBegun = false
   return {

@@ -25,7 +25,10 @@ export interface Generator {
 
 /** The worker that requests its next operation, and the state of the run. */
 export interface Asking {
-  /** The zero-based index of the worker. Unlike its process number, it never changes. */
+  /**
+   * The zero-based index of the worker. It never changes, unlike the worker's process id in the history, which is
+   * replaced after each call with an unknown outcome.
+   */
   readonly worker: number
   readonly workers: number
   readonly nowMs: number

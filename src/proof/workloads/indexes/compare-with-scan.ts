@@ -3,11 +3,14 @@ import { groupBy } from '../../../foundation/group-by.ts'
 
 export interface Item {
   readonly n: number
-  /** The value of the unique index. Most rows have none. */
+  /** The field that the unique index covers. Most rows leave it unset. */
   readonly code?: number
   /** Whether the row was written by a process that declared no indexes, and so did not update them. */
   readonly isForeign: boolean
-  /** Whether the row had this code already. Such a write adds no duplicate, so the unique index accepts it. */
+  /**
+   * Whether this write left the row's `code` unchanged. The unique index accepts such a write even if another row has
+   * the same code.
+   */
   readonly keptCode?: boolean
   /** Whether the row has a TTL. Once it expires, the row's index entries may be removed before the row is. */
   readonly expires?: boolean
@@ -82,9 +85,11 @@ export function compareWithScans({
 }
 
 /**
- * Finds writes that the unique index should have rejected. If two rows in one snapshot have the same value, the older
- * already had it when the newer was written. Without change tracking, the index can miss a row that was just written by
- * a process that declares no indexes, so such rows are exempt.
+ * Finds writes that the unique index should have rejected. If two rows in a snapshot have the same `code`, the newer
+ * row's write is such a violation.
+ *
+ * Without change tracking there is an exception: the index may not yet know of an older row that was written by a
+ * process that declares no indexes.
  */
 export function findDuplicates(snapshot: readonly Row[], hasChangeTracking: boolean): Difference[] {
   const holders = snapshot.filter(({ value }) => value.code !== undefined && !value.expires)

@@ -26,12 +26,12 @@ const HOT_ROWS = 12
 const VALUES = 8
 const CODES = 6
 /**
- * The number of rows that are written only during setup. They make an index build take many commits and store its
- * progress.
+ * The number of rows that are written only during setup. There are enough that an index build needs many commits, and
+ * has to checkpoint its progress.
  */
 const COLD_ROWS = 350
 const TTL_MS = 150
-/** The number of calls between releases of the program. Each release rebuilds the index `late`. */
+/** The number of calls between simulated application releases. Each release rebuilds the index named `late`. */
 const CALLS_PER_RELEASE = 80
 /** Errors that no fault of the store can explain. */
 const UNEXPECTED: readonly string[] = ['invalid', 'corrupt', 'internal']
@@ -44,8 +44,8 @@ export const indexes: Workload = {
   name: 'indexes',
   description:
     'writes rows with and without their indexes, during online builds; index reads agree with full scans',
-  // This workload does not append. It sets the flag because indexes, like appends, require that all cluster nodes are
-  // upgraded.
+  // `appends` makes the run start with all cluster nodes upgraded. Indexes need that, although this workload never
+  // appends.
   appends: true,
   plan({ prefix }) {
     const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
@@ -122,7 +122,10 @@ class Program {
     this.#upgrade(0)
   }
 
-  /** The first indexes are declared on the empty keyspace, so the unique one is enforced from the start. */
+  /**
+   * Builds the initial indexes and then loads the setup rows, so that the unique index is enforced from the first
+   * write.
+   */
   async prepare(): Promise<void> {
     const options = { timeoutMs: PREPARE_TIMEOUT_MS }
     await this.#indexed.index('code').ready(options)
@@ -155,8 +158,8 @@ class Program {
   ): Promise<Difference[]> {
     if (index === 'late') this.#upgrade(release)
     const by = this.#definitions[index].by
-    // Only reads of the index `late` also cover the many rows written during setup, so those reads always use large
-    // pages.
+    // Reads of the index named `late` include the many setup rows, so they always use large pages. Reads of other
+    // indexes cover only the few `hot` rows.
     const [to, prefix] = index === 'late' ? [Number.MAX_SAFE_INTEGER, ''] : [VALUES, 'hot']
     const range = { from, to, reverse: style % 2 === 1, limit: style < 2 || index === 'late' ? 1_000 : 3 }
     const before = await this.#scan(prefix, timeoutMs)

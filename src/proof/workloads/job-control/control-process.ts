@@ -18,8 +18,8 @@ import { RemoteWorkers } from './remote-workers.ts'
 
 const TIMEOUT_MS = 500
 /**
- * How long handlers run; they ignore their abort signal. Most end quickly, and the others try to complete their job
- * around its timeout, or well after it.
+ * The maximum run times of job handlers, which ignore their abort signal. Most handlers are quick. Slow ones can try to
+ * complete their job around its timeout, or well after it.
  */
 const WORK_MS = { quick: 150, slow: 2 * TIMEOUT_MS } as const
 const SLOW_RATE = 0.3
@@ -107,9 +107,9 @@ export class ControlProcess {
   }
 
   /**
-   * Closes the only worker of a new queue while its handler hangs. Returns the job's state and attempt count
-   * afterwards, or undefined if a fault has made them meaningless: unlike a shutdown, a lost claim uses up an
-   * attempt.
+   * Tests that a worker shutdown does not use up a job's attempt. Closes the only worker of a new queue while its
+   * handler hangs, and returns the job's state and attempt count. Returns undefined if a fault interfered, because
+   * losing the job's claim legitimately uses up an attempt.
    */
   async probeShutdown(number: number, timeoutMs: number): Promise<readonly [string, number] | undefined> {
     const { runtime } = this.#context
@@ -161,8 +161,8 @@ export class ControlProcess {
       hasDelayed ||= delayed > 0
     }
     for await (const _ of this.#context.store.range(partRange(this.#debounced.name, 'debounce'), call)) left++
-    // A job that is delayed because a clock was ahead is not a stall. NaN differs from every count, and so resets the
-    // stall detector.
+    // A delayed job, such as one added while a clock was ahead, is not stalled. Pass NaN to reset the stall detector,
+    // which restarts whenever the count differs from the previous one.
     if (left > 0 && !isStalled(hasDelayed ? Number.NaN : left))
       throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
     const readStates = async (): Promise<Map<string, HistoryValue>> => {

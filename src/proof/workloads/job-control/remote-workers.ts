@@ -19,8 +19,8 @@ type Handler = (job: RemoteJob<number>, claim: Claim) => Promise<void>
 /** The workers of one process that use the pull API, as HTTP workers do. */
 export class RemoteWorkers implements AsyncDisposable {
   /**
-   * Create the queues for these workers with this context. Its monitor tracks their dispatchers, so that they can be
-   * closed.
+   * The context with which to create these workers' queues. Its monitor tracks each queue's job dispatcher, so that the
+   * dispatchers can be closed later.
    */
   readonly context: BlockContext & { readonly monitor: Monitor }
   readonly #stopping = new AbortController()

@@ -26,7 +26,10 @@ const JOBS_AHEAD_MAX = 1
 
 type Report = (name: (typeof ANOMALIES)[number], explanation: string, call?: number) => void
 type Calls = ReturnType<typeof operationsOf>
-/** The result of the `drain` operation: the logs of jobs and keys, and the lists `dead`, `changed` and `left`. */
+/**
+ * The state read at the end of the run, by name. It has a log for each job and each concurrency key, the dead-lettered
+ * jobs (`dead`), the jobs added with a state change (`changed`), and the number of unfinished jobs (`left`).
+ */
 type FinalState = ReadonlyMap<string, readonly number[]>
 
 /** Checks the final state against the calls that added jobs. */
@@ -71,7 +74,7 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
   const changed = new Set(found.get('changed'))
   const mayExist = new Set(calls.filter(({ outcome }) => outcome !== 'failed').flatMap(jobsOf))
   const [left = 0] = found.get('left') ?? []
-  // Stop here, because the unfinished jobs would also be reported as lost.
+  // If jobs are unfinished, report a stall and skip the checks below, which would wrongly report those jobs as lost.
   if (left > 0) {
     report('starved-job', `The workers stopped making progress with ${counted(left, 'job')} left.`)
     return

@@ -13,22 +13,26 @@ import { probeFairness } from './probe-fairness.ts'
 /** One job in this many never succeeds. */
 const HOPELESS_ONE_IN = 20
 /**
- * The probability that `onError` dead-letters an always-failing job after an attempt. Such jobs might otherwise never
- * end: once only they are left, the circuit breaker opens, and failures no longer count towards the attempt limit.
+ * The probability that `onError` dead-letters an always-failing job after an attempt. Without this, such jobs could
+ * retry forever: when no other jobs are left, the circuit breaker opens, and failures stop counting towards the attempt
+ * limit.
  */
 const DEAD_LETTER_RATE = 0.5
 /**
- * The workers' `outageMs`. It keeps the circuit breaker's delay of a retry well below the time after which the check
- * reports a starved job.
+ * The workers' `outageMs` option, which bounds how long the circuit breaker delays a retry. It is well below the stall
+ * timeout, so that a delayed retry is not reported as a starved job.
  */
 const OUTAGE_MS = 10_000
-/** The fractions of attempts that fail before and after their effect. */
+/**
+ * The fractions of job attempts that fail before applying their effect (`FAILS_BEFORE`) and after applying it
+ * (`FAILS_AFTER`).
+ */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
 /**
- * The maximum duration and the share of slow attempts, which may still be running when another process takes over their
- * job.
+ * A fraction `LONG_RATE` of job attempts are slow and take up to this long, so they can still be running when another
+ * process takes over their job.
  */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
@@ -50,8 +54,8 @@ export const isConfirmed = (value: number): boolean => value % 2 === 0
 const isHopeless = (value: number): boolean => value % HOPELESS_ONE_IN === 7
 
 /**
- * A job's data. The caller and the handler mutate their copies by adding `OVERWRITTEN`, to test isolation: if the
- * mutation reached the stored job, the check would report the original job as lost.
+ * A job's payload. To test that the queue copies it, the producer and the handler both add `OVERWRITTEN` to `value` in
+ * their own object. If that changed the stored job, the check would report the original job as lost.
  */
 interface JobData {
   value: number
@@ -131,7 +135,10 @@ export class JobProcess {
     )
   }
 
-  /** Adds jobs that must start in order. Each client has its own key, because the order follows the producer's clock. */
+  /**
+   * Adds jobs that must start in order. Each client uses its own job key, because jobs are ordered by their producer's
+   * clock, and the clocks of different clients can disagree.
+   */
   async addSequence(first: number, timeoutMs: number): Promise<void> {
     const all = Array.from({ length: SEQUENCE_LENGTH }, (_, at) => ({ value: first + at }))
     await this.#ordered.addMany(all, { key: `client ${this.#context.worker}`, timeoutMs })
@@ -166,7 +173,8 @@ export class JobProcess {
     const queues = [this.#queue, this.#ordered]
     const counts = await Promise.all(queues.map((queue) => queue.count({ timeoutMs })))
     const left = counts.reduce((sum, { waiting, delayed, running }) => sum + waiting + delayed + running, 0)
-    // A job that is waiting for a retry is not stalled. Passing NaN, which equals no count, resets the stall detector.
+    // A job that is waiting for a retry is not stalled. In that case NaN is passed to the stall detector, which sees it
+    // as a changed count and restarts its timer.
     const isWaiting = counts.some(({ delayed }) => delayed > 0)
     if (left > 0 && !isStalled(isWaiting ? Number.NaN : left))
       throw new DureError('unavailable', `${left} jobs are not done yet`)

@@ -16,9 +16,9 @@ const MEAN_MS = 60
 const STALL_MS_MAX = 30_000
 
 /**
- * Adds jobs with and without keys: alone, together with a change of state, repeatedly with one idempotency key, and in
- * sequences that must stay in order. Each client is a process that also runs workers, and occasionally dies. In the end,
- * every job must be done or dead-lettered, and no key may have exceeded its limit.
+ * A workload that adds jobs in four ways: on their own, in a transaction with a state change, repeatedly with one
+ * idempotency key, and in sequences that must stay in order. Each client also runs workers, and occasionally crashes.
+ * In the end, every job must be done or dead-lettered, and no key may have exceeded its concurrency limit.
  */
 export const jobs: Workload = {
   name: 'jobs',

@@ -34,8 +34,8 @@ export async function probeFairness(
   })
   await pause(runtime, WAIT_MS, ended.signal)
   void worker[Symbol.asyncDispose]()
-  // Discard the result if the session was lost. One key then waits until its claimed job is recovered while the other
-  // key continues, so the start order says nothing about fairness.
+  // Discard the result if the worker lost its session. The key whose job was running is then blocked until that job is
+  // recovered, so the start order says nothing about fairness.
   if (claimSignal?.aborted !== false) return undefined
   return (started.includes('quiet') ? started.indexOf('quiet') : started.length) - 1
 }

@@ -8,8 +8,8 @@ import { checkConvergence } from './check-convergence.ts'
 const settings = { copy: 'quorum', copies: 3, write: 1, read: 1, conflicts: 'newest' } as const
 
 /**
- * The number of writes after which the load moves to a new key. A lost write is detectable only if no newer one
- * overwrites it.
+ * The number of writes after which the load moves to a new key. Only the loss of a key's last write can be detected, so
+ * more keys give more chances to detect one.
  */
 const WRITES_PER_KEY = 20
 /** The number of keys in use at a time. */

@@ -44,7 +44,8 @@ export const lease: Workload = {
           }
           const own = held.get(worker)!
           if (f === 'use') {
-            // A holder that has lost its lease makes this one last call, which the fencing token must make harmless.
+            // If the lease is lost, still use the resource one last time, to test that the fencing token makes the
+            // stale call harmless.
             if (own.signal.aborted) held.delete(worker)
             return use(rows, own.token)
           }

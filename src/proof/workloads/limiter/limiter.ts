@@ -11,8 +11,8 @@ import { mix, repeat } from '../generator/combinators.ts'
 import type { Workload } from '../workload.ts'
 
 /**
- * The rate limit under test. Its period is longer than a run and any injected clock jump, so the check can just count
- * grants.
+ * The rate limit under test. Its period is far longer than a run or any injected clock jump, so nothing refills, and
+ * the check only has to count the grants.
  */
 const RATE = { count: 12, perMs: 300 * 86_400_000 }
 const CALLS_PER_KEY = 10

@@ -15,8 +15,8 @@ export type Ends = ReadonlyMap<string, readonly (number | null)[]>
 const names = ['diverged', 'lost-write', 'failed-write', 'replaced-value'] as const
 
 /**
- * Checks that two linked keyspaces end with the same value for each key, that some client wrote that value, and that no
- * client overwrote it after seeing it.
+ * Checks that two linked (replicated) keyspaces converge on the same final value for each key. That value must come
+ * from a client's write, and must not be one that a client saw and then overwrote.
  */
 export function checkLinked(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})

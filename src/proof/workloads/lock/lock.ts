@@ -7,12 +7,15 @@ import type { Workload } from '../workload.ts'
 
 const WORKERS_PER_LOCK = 5
 /**
- * The number of calls after which the load moves to a new lock. A lock stays held forever if its holder got no
- * response.
+ * The number of calls after which the load moves to a new lock. This keeps the test making progress, because a lock is
+ * never released if the response to its acquire was lost.
  */
 const CALLS_PER_LOCK = 60
 
-/** The client that creates the row holds the lock, and the version of the row is its fencing token. */
+/**
+ * Tests a lock that is stored as a row. The client that creates the row holds the lock, and the row's version is its
+ * fencing token.
+ */
 export const lock: Workload = {
   name: 'lock',
   description: 'creates and deletes a row as a lock; one holder at a time, and fencing tokens only increase',

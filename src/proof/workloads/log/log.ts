@@ -6,9 +6,11 @@ import type { RowValue } from '../rows.ts'
 import type { Workload } from '../workload.ts'
 
 /**
- * Clients append elements to one log. Each reader resumes after the last number that it has seen, and returns all that
- * it has read so far. So a row that appears late below that number, or whose number was assigned twice, is permanently
- * missing from the reader's results.
+ * A workload in which clients append elements to one log, and readers tail it by sequence number. Each read reports all
+ * elements that its reader has seen so far.
+ *
+ * Readers never go back. If a row becomes visible after a higher-numbered row, or reuses a sequence number, a reader
+ * misses it permanently, which the check detects.
  */
 export const log: Workload = {
   name: 'log',
@@ -33,8 +35,8 @@ export const log: Workload = {
             return ok(value)
           }
           for (const [number, element] of await rows.readAppended('log/', last)) {
-            // Every append takes one number. A gap is recorded as an element that was never added, which the checker
-            // reports.
+            // Sequence numbers must be consecutive. On a gap, record a marker that no client added, so that the checker
+            // reports an anomaly.
             if (number !== last + 1) seen.push(`no row ${last + 1}`)
             seen.push(element)
             last = number

@@ -49,7 +49,7 @@ function groups(): Generator {
         return call({ f: 'write', value: [['w', key!, 1]] })
       }
       reads++
-      // The order is random, because a store may read the keys in any order.
+      // Shuffle the keys, because a store may read them in any order.
       const keys = keysOf(group).map((key) => ({ key, place: random.next() }))
       return call({
         f: 'read',

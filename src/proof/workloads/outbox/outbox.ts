@@ -56,7 +56,10 @@ export const outbox: Workload = {
   },
 }
 
-/** A process that makes changes, and is a candidate for relaying their events. */
+/**
+ * A simulated application process that makes changes. It also stands for election as the outbox relay, which forwards
+ * the changes' events to the external log.
+ */
 class Teller {
   readonly #context: WorkerContext
   readonly #waiting: StoredEventLog

@@ -61,7 +61,7 @@ export const splitWatch: Workload = {
   ),
 }
 
-/** These workloads use single keys and ranges, so their keys can be in any partition. */
+/** The workloads that work however their keys are spread over partitions. */
 const scattered = [
   register,
   casRegister,
@@ -87,8 +87,9 @@ const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: S
 })
 
 /**
- * Workloads such as `split-bank` that run while partitions are split. The keys of the `log` workload must stay in one
- * partition. So must those of the `watch` workload, which `split-mixed` therefore omits.
+ * Variants of the workloads, such as `split-bank`, that run while partitions are being split. The `log` and `watch`
+ * workloads each need all their keys in one partition, so `log` gets its own partitioning settings, and `split-mixed`
+ * leaves out `watch`.
  */
 export const splitWorkloads: readonly Workload[] = [
   ...scattered.map((workload) => onPartitions(workload)),

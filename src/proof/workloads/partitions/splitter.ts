@@ -54,7 +54,8 @@ export class Splitter {
     const partitions = (await readLayout(store, call)).maps.get(this.#keyspace)?.partitions ?? []
     if (partitions.length === 0) return
     const draw = <Item>(items: readonly Item[]): Item => items[runtime.random.integer(0, items.length - 1)]!
-    // Some of these nodes may have left the cluster. The leader then corrects the partition map.
+    // Remember every node seen so far as a possible move target. Picking a node that has left the cluster is harmless,
+    // because the leader then corrects the partition map.
     for (const { members } of partitions) for (const node of members) this.#nodes.add(node)
     const voters = [...this.#nodes]
     const on = [...new Set([draw(voters), draw(voters)])]

@@ -12,7 +12,10 @@ import type { WorkerContext, Workload } from '../workload.ts'
 import { checkProjections } from './check-projections.ts'
 
 const KEYS = 8
-/** The interval between releases of the program. Each release rebuilds all rows, while readers still see the old ones. */
+/**
+ * The interval between simulated application releases. Each release rebuilds the projection, and readers see the old
+ * rows during the rebuild.
+ */
 const RELEASE_MS = 2_500
 
 /**
@@ -54,7 +57,7 @@ export const projections: Workload = {
         const program = new Program(context, place)
         return {
           async invoke({ f, value }, { timeoutMs }) {
-            // Every process runs one of the last two releases.
+            // Upgrade this process on request, before the final read, or when it is more than one release behind.
             if (f === 'release' || f === 'drain' || program.release < release - 1) program.become(release)
             switch (f) {
               case 'release':
@@ -93,7 +96,10 @@ function releasing(load: Generator, next: () => number): Generator {
   }
 }
 
-/** A process that publishes, reads, and is a candidate for updating the projection. */
+/**
+ * A simulated application process that publishes events and reads the projection. It also stands for election as the
+ * process that updates the projection.
+ */
 class Program {
   release = 0
   readonly #context: WorkerContext
@@ -130,7 +136,8 @@ class Program {
         const { value = [] } = await view.get(key)
         value.push(data.value)
         view.put(key, value)
-        // Mutate both objects on purpose. Neither change may affect the stored row or a retry of this batch.
+        // Mutate the row value and the event data, to test that this affects neither the stored row nor a retry of this
+        // batch.
         value.fill(-1)
         data.value = -1
       },

@@ -9,9 +9,10 @@ import type { Rows } from '../rows.ts'
 import type { Answer, Workload } from '../workload.ts'
 
 /**
- * Jobs are enqueued as rows. A dequeue is one commit that deletes the first row and records who took it. No job may be
- * dequeued twice, and none may be missing in the end. That record shows whether a dequeue with an unknown outcome took
- * a job, just as a restarted worker would find the jobs that it had claimed.
+ * A queue workload with one row per job. No job may be dequeued twice or be lost.
+ *
+ * A dequeue atomically deletes the first row and writes a record of who took the job. If the dequeue's response is
+ * lost, that record later shows whether it took effect.
  */
 export const queue: Workload = {
   name: 'queue',

@@ -69,8 +69,8 @@ export const casRegister: Workload = {
 }
 
 /**
- * Uses one key after another. Each key is read again at the end, which detects writes that were lost after its last
- * use.
+ * Runs a short load from `make` on one key after another. The final reads cover every key, to detect writes that were
+ * lost after the load moved on.
  */
 function onManyKeys(make: () => Generator): { readonly load: Generator; readonly finalReads: Generator } {
   let keys = 0

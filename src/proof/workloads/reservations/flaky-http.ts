@@ -1,12 +1,15 @@
 import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 
-/** The shares of requests that are refused, delayed or duplicated, and of those whose response is lost. */
+/** The probabilities of each fault per request: it is refused, delayed or delivered twice, or its response is lost. */
 const REFUSED_RATE = 0.05
 const LATE_RATE = 0.05
 const TWICE_RATE = 0.05
 const UNANSWERED_RATE = 0.02
 const WAY_MS_MAX = 20
-/** The maximum delay of a request. It exceeds the timeout of a reservation. */
+/**
+ * The maximum delay of a request. It is longer than the reservation timeout, so a request can arrive after its
+ * reservation has expired.
+ */
 const LATE_MS_MAX = 4_000
 
 /** An HTTP request handler, which returns the response's status and body. */

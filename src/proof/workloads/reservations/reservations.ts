@@ -13,8 +13,8 @@ import { ReservingProcess } from './reserving-process.ts'
  */
 const END_MS_MAX = 30_000
 /**
- * The mean interval between calls. Each starts a saga that receives several messages, and each message makes all
- * workers poll.
+ * The mean interval between calls. It is long because calls are expensive: each starts a saga that receives several
+ * messages, and each message makes all workers poll.
  */
 const MEAN_MS = 250
 /**

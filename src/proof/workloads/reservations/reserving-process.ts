@@ -25,8 +25,8 @@ const FAILS_RATE = 0.02
  */
 const CLOCK_OFF_MS_MAX = 1_000
 /**
- * A value that callers and services write into request bodies after sending or receiving them. If another party sees
- * it, a body was shared instead of copied.
+ * A marker that callers and services write into a request body after they are done with it. If the other side ever sees
+ * the marker, the body was passed by reference instead of copied.
  */
 const MUTATED = -1
 const UNAWARE_MS = 5_000
@@ -87,8 +87,8 @@ export class ReservingProcess {
   }
 
   /**
-   * Simulates a crash by closing the session. Other processes take over this one's sagas, and it does not notice for a
-   * while.
+   * Simulates a crash by closing the session. Other processes take over this process's sagas, while it keeps running
+   * for `UNAWARE_MS`.
    */
   async die(): Promise<void> {
     await this.#session.close()
@@ -115,8 +115,8 @@ export class ReservingProcess {
     if ((left > 0 || this.#http.isBusy) && !isLate(left)) {
       throw new DureError('unavailable', `${left} reservations have not ended, or requests are in flight`)
     }
-    // Use one range read. The network loses some responses, so with many single reads, every attempt would fail on one
-    // of them.
+    // Read all saga results with one range request. The test network drops some responses, so a long series of single
+    // reads would almost never complete.
     const ends = rowKey('dure-reserve', 'end', this.#place)
     for await (const row of this.#context.store.range(prefixRange(ends), { timeoutMs })) {
       const id = text(row.key.subarray(ends.length))

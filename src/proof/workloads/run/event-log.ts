@@ -32,7 +32,7 @@ export class EventLog {
     return this.#events.length
   }
 
-  /** Calls that ended as `ok`, by function. */
+  /** The number of successful calls for each operation type, such as `read`. */
   get acknowledged(): ReadonlyMap<string, number> {
     return this.#acknowledged
   }

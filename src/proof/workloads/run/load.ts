@@ -30,8 +30,8 @@ export interface LoadWorker {
  * await load.run(plan.finalReads)
  * ```
  *
- * A worker whose call has an unknown outcome continues as a new process with a new client, as a crashed client would. A
- * process has only one call in flight, and that call may still take effect.
+ * After a call with an unknown outcome, its worker continues under a new process id with a new client, as if it had
+ * crashed. That call may still take effect, and a history allows only one open call per process.
  */
 export class Load {
   readonly #runtime: Runtime

@@ -18,7 +18,10 @@ export interface RunPlan extends Pick<WorkloadPlan, 'load' | 'finalReads' | 'atL
   /** Runs before the load, and is retried until it succeeds. */
   prepare?(): Promise<void>
   open(worker: LoadWorker): WorkloadClient
-  /** `finalFrom`: index of the first event of the final reads; undefined when there were none. */
+  /**
+   * Checks the history. `finalFrom` is the index of the first event of the final reads, or undefined if there were
+   * none.
+   */
   check(history: RecordedHistory, budget?: Budget, finalFrom?: number): CheckResult | Promise<CheckResult>
   /** Called after the final reads. Returns the reason if they do not establish the final state. */
   unfinished?(): string | undefined
@@ -60,9 +63,12 @@ export interface TestRun {
   /** The reason for the verdict, in a few sentences. */
   readonly summary: string
   readonly history: RecordedHistory
-  /** The result of the checker. The verdict of the run may be weaker, if the run did too little to pass. */
+  /**
+   * The checker's result. Even if it is `valid`, the run's verdict can be `unknown`, for example if too few calls
+   * succeeded.
+   */
   readonly result: CheckResult
-  /** The number of acknowledged calls, by function. */
+  /** The number of successful calls for each operation type, such as `read`. */
   readonly acknowledged: ReadonlyMap<string, number>
   /** The number of injected faults, by kind. */
   readonly faults: ReadonlyMap<FaultKind, number>
@@ -110,7 +116,7 @@ export async function runPlan(
   onPhase?.('load')
   signal?.addEventListener('abort', stop, { once: true })
   const isOver = nemesis?.run()
-  // Avoids an unhandled rejection. The error is thrown below, when the faults are healed.
+  // Prevent an unhandled rejection if the fault injector fails during the load. The `await` below rethrows the error.
   isOver?.catch(() => {})
   try {
     if (signal?.aborted !== true) await load.run(limited(options, plan.load))

@@ -16,7 +16,7 @@ import type { Anomaly, Spent, Verdict } from '../../verify/verdict/verdict.ts'
 export interface TestRecord {
   readonly setup: TestSetup
   readonly results: TestResults
-  /** The run's history. It includes the injected faults, as events of the process `nemesis`. See `faultSpans`. */
+  /** The run's history. Injected faults appear in it as events of a process named `nemesis`. See `faultSpans`. */
   readonly history: RecordedHistory
 }
 
@@ -29,7 +29,7 @@ export interface TestSetup {
   readonly engine: string
   /** The version of Dure. */
   readonly version: string
-  /** In UTC: `2026-11-20T16:55:00.000Z`. Absent for runs on virtual time. */
+  /** The run's start time in UTC, such as `2026-11-20T16:55:00.000Z`. Absent for simulated runs. */
   readonly startedAt?: string
   readonly nodes: readonly string[]
   /** The seed of the load and the faults. */
@@ -64,11 +64,13 @@ export interface TestResults {
   readonly unfinished?: string
   /** Index of the first event of the final reads; absent where there were none. */
   readonly finalFrom?: number
-  /** Events that the nemesis did not cause, such as nodes that exited unexpectedly. The summary includes them. */
+  /**
+   * Incidents that were not injected faults, such as a node that exited unexpectedly. They also appear in `summary`.
+   */
   readonly surprises?: readonly string[]
   /** The time from the first call to the last response. */
   readonly durationMs: number
-  /** Calls by function. */
+  /** The call statistics for each operation type, such as `read`. */
   readonly calls: Readonly<Record<string, CallStatistics>>
   /** The number of injected faults, by kind. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>

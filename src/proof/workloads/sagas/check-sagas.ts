@@ -84,7 +84,8 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
       return { name: 'changed-result', why: `${step} was given a mutated result` } as const
     const isWrong =
       state === 'done' ? !isDone(step) || undone.includes(step) : isDone(step) !== undone.includes(step)
-    // A compensation without its action is allowed, because a saga also compensates a step that may have had no effect.
+    // In a rolled-back saga, allow a compensation for a step that never took effect. A saga cannot know whether a
+    // failed step took effect, so it compensates anyway.
     if (isWrong && (state === 'done' || isDone(step)))
       return { name: 'half-done-saga', why: `that is wrong for ${step}` } as const
   }

@@ -11,13 +11,13 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 
-/** The fractions of attempts that fail before and after their effect. */
+/** The fractions of step attempts that fail before applying their effect (`FAILS_BEFORE`) and after applying it. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
 /**
- * The maximum duration and the share of slow steps, which may still be running when another process takes over their
- * saga.
+ * The maximum duration of an occasional slow step. It is long enough that the step can still be running when another
+ * process takes over its saga.
  */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
@@ -32,14 +32,20 @@ const LIST = 'list '
 const UNAWARE_MS = 5_000
 const TENANTS = 7
 
-/** Whether a step was given a result that had been mutated. */
+/**
+ * Whether a step's input shows this workload's deliberate mutation, which means that an object was shared instead of
+ * copied.
+ */
 export const isMutated = (given: number): boolean => given >= MUTATION
 
 /** Steps that have effects, in the order in which they run. */
 export const steps = ['room', 'seat', 'pay'] as const
 type StepName = (typeof steps)[number]
 
-/** An effect outside the saga: its step, whether it is a compensation, and the result of the previous step. */
+/**
+ * A record of a saga step's external side effect. `undo` marks a compensation, and `given` is the result that the step
+ * received from the previous step.
+ */
 export type Effect = readonly [step: StepName, kind: 'do' | 'undo', given: number]
 
 /** The data that sagas and their callers exchange. Both sides mutate it after use, which must not change any outcome. */
@@ -47,7 +53,7 @@ interface Box {
   value: number
 }
 
-/** Returns the value, and mutates the box. */
+/** Returns the box's value and then corrupts the box, to test that the saga engine does not reuse the object. */
 const unpack = (box: Box): number => {
   const { value } = box
   box.value = value + MUTATION
@@ -69,8 +75,8 @@ function pass<Result>(value: number, call: (box: Box) => Result): Result {
 export const alwaysFails = (value: number): boolean => value % 5 === 3
 
 /**
- * Returns a saga's concurrency key. A third of the booking sagas have none. The list-collecting sagas share one key, to
- * test that messages wake sagas that have a key.
+ * Returns the tenant that serves as a saga's concurrency key. A third of the booking sagas have no key. Sagas that
+ * collect messages (null input) share one key, to test that a message wakes a keyed saga.
  */
 function tenantOf(input: Box | null): string | undefined {
   if (input === null) return 'lists'
@@ -209,7 +215,7 @@ export class SagaProcess {
           async (tx) => {
             const { value: before = [] } = await tx.get(this.#stories, `${value}`)
             const isTakenBack = before.some(([other, what]) => other === name && what === 'undo')
-            // A service remembers a compensation, and refuses an action that arrives after it.
+            // Like a real service, reject an action that arrives after its own compensation.
             if (kind === 'do' && isTakenBack) throw new Error('too late')
             if (!isTakenBack) tx.put(this.#stories, `${value}`, [...before, effect])
           },

@@ -40,7 +40,7 @@ export class ScheduleProcess {
   }
 
   put(id: string, inTransaction: boolean, timeoutMs: number): Promise<void> {
-    // The priority varies, so that some calls rewrite the schedule's definition while the schedule is firing.
+    // Pick a random priority, so that some calls change the definition of a schedule that is currently firing.
     const options = {
       catchUp: 'all',
       spreadMs: 100,
@@ -66,8 +66,8 @@ export class ScheduleProcess {
   }
 
   /**
-   * Pauses the schedules and returns the final state: for each schedule, its number of firings, followed by the firing
-   * that each job run belonged to.
+   * Pauses the schedules and returns a list for each one. The first entry is the schedule's firing count. The rest are
+   * the scheduled times of the jobs that ran, one entry per run.
    */
   async drain(timeoutMs: number): Promise<Map<string, number[]>> {
     const { schedules } = this.#queue

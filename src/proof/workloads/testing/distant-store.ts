@@ -32,16 +32,16 @@ const LOST_RATE = 0.02
 export type SharedLeases = Map<string, { readonly lease: Lease; readonly owner: KeyValueStore }>
 
 /**
- * A store behind a simulated network: every call takes time, and some get no response. Even with the reference model
- * behind it, clients see the delays and unknown outcomes of a cluster.
+ * A store behind a simulated network: every call takes time, and some get no response. This gives clients of an
+ * in-memory store the delays and unknown outcomes of a real cluster.
  */
 export class DistantStore implements KeyValueStore {
   readonly #store: KeyValueStore
   readonly #runtime: Runtime
   readonly #leases: SharedLeases
   /**
-   * Looks up any client's lease by id. As on a cluster, a commit may use another client's lease, which lock handovers
-   * need.
+   * Looks up any client's lease by id. Handing a lock over requires a commit that uses another client's lease, which a
+   * real cluster allows too.
    */
   readonly manualLeases: { named(id: string): Lease } | undefined
 

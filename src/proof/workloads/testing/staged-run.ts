@@ -84,7 +84,7 @@ async function run(
   await load.run(timeLimit(durationMs, stagger(meanMs, plan.load)))
   if (plan.finalReads !== undefined) await load.run(timeLimit(FINAL_READS_MS_MAX, plan.finalReads))
   await load.close()
-  // Uses a new plan, because the check must depend on the recorded history alone.
+  // Check with a fresh plan, so that the check can use only the recorded history, and no state left over from the run.
   const judge = workload.plan({ workers: 1, prefix: '' })
   return { history: log.history, result: judge.check(log.history), acknowledged: log.acknowledged }
 }

@@ -16,8 +16,7 @@ const MEMBER = { attempts: 1_000, backoffMs: 20, outageMs: 0 }
 const LEASE_MS = 1_000
 const WAIT_MS = 50
 /**
- * The shares of deliveries that the consumer reports as failed, whose lease it renews, and that it acknowledges just as
- * the lease expires.
+ * The probabilities that the consumer fails a delivery, renews its lease, or acknowledges it just as the lease expires.
  */
 const [FAILS, RENEWS, RACES_EXPIRY] = [0.1, 0.2, 0.03]
 
@@ -37,8 +36,9 @@ interface Shared {
 }
 
 /**
- * Each worker is a server for remote consumers. One worker receives an event, and any worker acknowledges or fails it.
- * In the end, every event must have been acknowledged successfully once, and those of a key in order.
+ * Tests the remote consumer API, with each worker acting as a server. An event received through one server may be
+ * acknowledged or failed through any other. In the end, every event must have exactly one successful acknowledgement,
+ * in order within each key.
  */
 export const remoteTopics: Workload = {
   name: 'remote-topics',
@@ -121,7 +121,8 @@ class Server {
     }
     for await (const { data } of this.topic.read({ follow: false })) add('published', data)
     for await (const { data } of this.topic.deadLetters(GROUP)) add('dead', data)
-    // Count an acknowledgement with an unknown outcome only if its event has no other acknowledgement that counts.
+    // Treat an event as handled once for each successful acknowledgement. If it has none, assume that its first
+    // acknowledgement with an unknown outcome succeeded.
     const { acks } = this.#shared
     const counted = new Set(acks.filter(({ outcome }) => outcome === 'ok').map(({ value }) => value))
     for (const { value, outcome } of acks) {

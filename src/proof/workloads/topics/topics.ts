@@ -18,17 +18,19 @@ import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
 const KEYS = 16
 const GROUP = 'group'
-/** The fractions of attempts that fail before and after their effect. */
+/** The fractions of handler attempts that fail before applying their effect (`FAILS_BEFORE`) and after applying it. */
 const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
 /**
- * The maximum delay of background work left by an attempt that failed before its effect. That work tries to confirm the
- * event late, as a handler that has timed out would.
+ * A failed attempt can leave behind a background task that confirms the event late, as a timed-out handler would. This
+ * is that task's maximum delay.
  */
 const LATE_MS_MAX = 8_000
 /** The time limit of a handler. */
 const TIMEOUT_MS = 1_500
-/** The share of attempts that confirm within `RACE_MS` before their timeout, or just after it. */
+/**
+ * The fraction of handler attempts that confirm their event within `RACE_MS` of the handler's timeout, to race with it.
+ */
 const RACES_TIMEOUT = 0.05
 const RACE_MS = 60
 /** The share of consumer group members that do not wait for their running handlers when they leave the group. */
@@ -66,10 +68,12 @@ const OVERWRITTEN = -1
 const keyOf = (value: number): string => (isBlocked(value) ? `blocked-${value % 2}` : `${value % KEYS}`)
 
 /**
- * Clients publish events, alone or together with a change of state. Each worker is also a member of one consumer group,
- * and records each event that it handles in a transaction. In the end, every event must have been recorded once, and
- * those of a key in order. One event in a hundred is poison, and must be dead-lettered instead. One in seven belongs to
- * a key that always fails: the other keys must complete, and the group must not count it as done.
+ * Clients publish events, on their own or in a transaction with a state change. Each client is also a member of one
+ * consumer group, and records each event that it handles in a transaction. In the end, every event must have been
+ * recorded exactly once, in order within each key.
+ *
+ * There are two exceptions. One event in a hundred is a poison message, and must be dead-lettered. One in seven has a
+ * key whose handler always fails; those events must stay pending without blocking other keys.
  */
 export const topics: Workload = {
   name: 'topics',
@@ -257,8 +261,8 @@ class Member {
     if (races)
       await sleep(this.#context.runtime, TIMEOUT_MS - (random.next() - 0.2) * RACE_MS, this.#closing.signal)
     await confirm()
-    // An attempt that has timed out must not commit once its retry has started. If it did, the event is recorded a
-    // second time, which the check reports.
+    // If a retry of this event has already started, the confirmation above should have been rejected. Record the event
+    // a second time, so that the check reports the violation.
     if (this.#latest.get(event.id) !== event)
       await this.#transactions.run((tx) => this.#note(tx, this.#handled, value))
     if (random.next() < FAILS_AFTER) throw new Error('after the effect')

@@ -2,7 +2,10 @@ import { checkTransactions } from '../../verify/transactions/check-transactions.
 import type { Workload } from '../workload.ts'
 import { transactions, transactionsClient } from './transactions.ts'
 
-/** Append-only lists. Every read reveals the whole version order of its key, so most anomalies are detectable. */
+/**
+ * A workload of transactions on append-only lists. Each read reveals the order of all earlier appends to its key, so
+ * most anomalies are detectable.
+ */
 export const listAppend: Workload = {
   name: 'list-append',
   description: 'transactions that append to lists and read them; they are strictly serializable',

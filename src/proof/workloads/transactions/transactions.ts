@@ -62,8 +62,8 @@ export function transactions(
 }
 
 /**
- * Runs each transaction as one commit. It first reads all keys that it touches, and the commit compares their versions.
- * Read-only transactions also compare, and write nothing.
+ * Creates a client that runs transactions optimistically. It reads every key that a transaction touches, and then
+ * commits on condition that their versions are unchanged. Read-only transactions are validated the same way.
  */
 export function transactionsClient(worker: WorkerContext, prefix: string): WorkloadClient {
   return rowsClient(worker, prefix, async (rows, { value }) => {

@@ -20,8 +20,9 @@ const names = accounts.map(String)
 class Poor extends Error {}
 
 /**
- * The bank test with `transact`, as an application would write it. Each transfer has an idempotency key, and is retried
- * when its response is lost. A transfer that is applied twice creates money, which changes the total.
+ * The bank-transfer workload, written with `transact` as an application would write it. Each transfer has an
+ * idempotency key, and is retried if its response is lost. A second execution deliberately credits without debiting, so
+ * a deduplication failure changes the total balance.
  */
 export const transfers: Workload = {
   name: 'transfers',

@@ -4,7 +4,7 @@ import { eachWorker, limit, repeat, retried } from '../generator/combinators.ts'
 import type { Generator } from '../generator/generator.ts'
 import type { Workload } from '../workload.ts'
 
-/** Uses the versions of one row as ids, which must be unique. */
+/** A workload that writes one row repeatedly and uses each returned version as an id. No id may occur twice. */
 export const uniqueIds: Workload = {
   name: 'unique-ids',
   description: 'takes ids from the versions of one row; no two are the same',

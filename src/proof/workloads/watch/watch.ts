@@ -79,8 +79,8 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
           if (f !== 'watch') {
             const takenBefore = taken
             const written = await write(worker, value, timeoutMs)
-            // Count this as the final marker write only if no watcher took a new cursor meanwhile, because that cursor
-            // may be past it.
+            // A `last` write tells the watchers that the run is over. Ignore it if a watcher restarted during the
+            // write, because that watcher's new cursor could already be past it.
             if (f === 'last' && taken === takenBefore) last = written[1]
             return ok(written)
           }

@@ -42,7 +42,10 @@ export function changeMembership(
 
 export const isJoint = (membership: Membership): boolean => membership.votersOutgoing.length > 0
 
-/** Adds, removes, promotes or demotes at most one voter: old and new majorities then always overlap (4.1). */
+/**
+ * Applies a membership change without a joint configuration. It may change at most one voter, so that the old and new
+ * majorities always overlap (Raft dissertation, 4.1).
+ */
 export function simpleChange(
   membership: Membership,
   steps: readonly MembershipStep[],

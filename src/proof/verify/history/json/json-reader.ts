@@ -39,7 +39,7 @@ export class JsonReader {
     this.#source = source
   }
 
-  /** The first character that is not blank; -1 at the end. */
+  /** Skips whitespace and returns the next character's code without consuming it; -1 at the end of the input. */
   next(): number {
     const source = this.#source
     for (;;) {

@@ -1,8 +1,8 @@
 const slots = 256
 
 /**
- * Interns words, because a history repeats a few names in every event, and a slice of a string keeps the
- * whole string in memory.
+ * A cache that interns the few names that a history repeats in every event. Without it, each occurrence would be a
+ * separate slice of the input, and a slice keeps the whole input string in memory.
  */
 export class InternedWords {
   readonly #words: string[] = new Array<string>(slots).fill('')

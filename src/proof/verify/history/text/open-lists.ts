@@ -1,8 +1,8 @@
 import type { HistoryValue } from '../event.ts'
 
 /**
- * A stack of the elements of nested lists that are being read, so that each list is allocated at its exact
- * size. Most have three elements, but an array that grows by pushing reserves room for seventeen.
+ * A shared stack that collects list elements during parsing, so that each finished list can be allocated at its exact
+ * size. This saves memory: most lists have 3 elements, but an array that grows by `push` reserves room for 17.
  */
 export class OpenLists {
   readonly #elements: HistoryValue[] = []

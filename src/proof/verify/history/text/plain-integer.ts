@@ -9,9 +9,9 @@ const nine = 57
 const digitsMax = 15
 
 /**
- * Parses a short integer, the common case, without creating a string. Consumes nothing and returns undefined for
- * anything else, or if the number may continue beyond the buffered text. `endsNumber` has a 1 for each ASCII character
- * that may follow.
+ * A fast path that parses a short integer without creating a string. If the input is not a short integer, or might
+ * continue beyond the buffered text, it consumes nothing and returns undefined. `endsNumber` has a 1 for each ASCII
+ * character that is allowed after a number.
  */
 export function plainInteger(source: TextSource, endsNumber: Uint8Array): number | undefined {
   const { text } = source

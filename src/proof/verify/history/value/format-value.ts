@@ -19,7 +19,7 @@ export function formatValue(value: HistoryValue | undefined, options: FormatOpti
   return text.length <= charactersMax ? text : `${text.slice(0, Math.max(0, charactersMax - 1))}…`
 }
 
-/** Stops formatting once the output exceeds `charactersMax`, because a list may hold every element ever written. */
+/** Formats a value recursively. It stops once the output exceeds `charactersMax`, because lists can be very long. */
 function format(value: HistoryValue | undefined, charactersMax: number): string {
   if (value === undefined || value === null) return 'nil'
   if (typeof value === 'string') return JSON.stringify(value)

@@ -13,11 +13,17 @@ export interface ChainGraph {
   /** The predecessors of node n are `predecessor[predecessorStart[n]]` up to (excluding) `predecessorStart[n + 1]`. */
   readonly predecessorStart: Int32Array
   readonly predecessor: Int32Array
-  /** The label of each entry of `predecessor`: `READS_FROM`, or the number of an inferred edge. */
+  /**
+   * The label of each edge, parallel to `predecessor`. It is a negative constant such as `READS_FROM`, or an index into
+   * `InferredEdges`.
+   */
   readonly label: Int32Array
 }
 
-/** The label of an edge from a writer to its reader. Observed edges have negative labels, unlike inferred ones. */
+/**
+ * The label of an edge from a writer to its reader. Edges taken directly from the history have negative labels, because
+ * labels from 0 up are indexes into `InferredEdges`.
+ */
 export const READS_FROM = -1
 export const SAME_CHAIN = -2
 /** Labels an edge whose source took effect before its target was called. */
@@ -44,7 +50,7 @@ export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint
   const placed = new Uint8Array(nodes)
   const cursor = predecessorStart.slice(0, nodes)
   const next = chainStart.slice(0, chains)
-  // For each node, a linked list of the chains that wait for it.
+  // For each node, the head of a linked list of the chains (sessions) that are blocked until that node is sorted.
   const waiting = new Int32Array(nodes).fill(-1)
   const waitingNext = new Int32Array(chains).fill(-1)
   const queue = new Int32Array(chains)
@@ -154,11 +160,11 @@ function shortestCycleThrough(
 }
 
 export interface PathOptions {
-  /** Whether the search continues at this node. Called each time the node is reached. */
+  /** Returns whether the search may pass through `node`. Called each time the search reaches the node. */
   readonly enter: (node: number) => boolean
   /** The search ignores paths of this length or more. */
   readonly lengthMax: number
-  /** The search ignores inferred edges with this number or a higher one. */
+  /** The search ignores inferred edges whose label (their index in `InferredEdges`) is at least this value. */
   readonly labelEnd?: number
 }
 

@@ -26,7 +26,7 @@ export interface Explained {
   /** The numbers of all transactions that the explanation mentions. */
   readonly transactions: readonly number[]
   readonly usesSessions: boolean
-  /** The rules by which edges of the cycle, and of the reasons for them, were inferred. */
+  /** The inference rules, such as `OVERWRITTEN`, behind all edges that the explanation mentions. */
   readonly rules: ReadonlySet<number>
   /** How many edges of the cycle were inferred. */
   readonly inferred: number
@@ -41,8 +41,8 @@ export interface Inferences {
 }
 
 /**
- * Explains a cycle of required edges, with a sentence for each edge and for the edges that its reason depends
- * on.
+ * Explains a cycle of ordering constraints between transactions, with one sentence per edge. If an edge was inferred
+ * from other edges, those are explained too.
  */
 export function explainCycle(inferences: Inferences, cycle: readonly LabelledEdge[]): Explained {
   return new Explanation(inferences).ofCycle(cycle)
@@ -210,7 +210,7 @@ class Explanation {
     return parts.length === 0 ? '' : ` (${parts.join(', ')})`
   }
 
-  /** Explains an ordering of two transactions that does not come from their reads and writes. */
+  /** Returns a sentence saying that transaction `one` precedes `other`, either in real time or in their session. */
   #inOrder(one: number, other: number, isEarlier = false): string {
     this.#usesSessions = true
     return isEarlier || this.#history.order.within === 'time'
@@ -219,8 +219,9 @@ class Explanation {
   }
 
   /**
-   * Corrects the labels of edges for the explanation. If the graph's chains are not client sessions, a step along a
-   * chain really means real-time order or a reads-from relation.
+   * Relabels edges so that the explanation gives their real cause. The checker sometimes groups transactions into
+   * artificial sessions. An edge within such a session stands for real-time order or a reads-from relation, not for a
+   * client's call order.
    */
   #asKnown(edges: readonly LabelledEdge[]): readonly LabelledEdge[] {
     const { within } = this.#history.order
@@ -328,8 +329,8 @@ function clipped(line: string): string {
 }
 
 /**
- * Merges consecutive steps within one session. The cycle is first rotated so that no such run wraps around
- * its end.
+ * Merges each run of consecutive edges within one session into a single edge. The cycle is rotated first, so that no
+ * run wraps around the end of the array.
  */
 function withoutRuns(cycle: readonly LabelledEdge[]): LabelledEdge[] {
   const turn = cycle.findIndex((edge) => edge.label !== SAME_CHAIN)

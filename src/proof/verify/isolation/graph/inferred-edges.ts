@@ -63,8 +63,8 @@ export class InferredEdges {
 }
 
 /**
- * Maps transactions to graph nodes: either one node each, or one for its reads (its snapshot) and one for its writes (its
- * commit).
+ * Maps transactions to graph nodes. If `split` is true, each transaction has two nodes: its snapshot (the reads) and
+ * its commit (the writes). Otherwise it has one.
  */
 export class Nodes {
   readonly split: boolean

@@ -1,11 +1,10 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 
 /**
- * An index of writers: for each key, the sessions that write it, and for each such session its writing transactions in
- * order.
+ * An index of the transactions that write each key, with one group per key and session. Each group is in session order.
  *
- * The groups of key x are `groupStart[x]` up to (excluding) `groupStart[x + 1]`; group g is of session `groupSession[g]`
- * and its writers are `writers[writerStart[g]]` up to (excluding) `writers[writerStart[g + 1]]`.
+ * The groups of key x are `groupStart[x]` up to (excluding) `groupStart[x + 1]`. Group g belongs to session
+ * `groupSession[g]`, and occupies `writers` from index `writerStart[g]` up to (excluding) `writerStart[g + 1]`.
  */
 export class WritersByKey {
   readonly groupStart: Int32Array

@@ -8,7 +8,10 @@
  * ```
  */
 export class IntList {
-  /** Read `items[i]` for i below `length` on hot paths; pushing may replace the array. */
+  /**
+   * The backing array, exposed for hot paths. Only the first `length` entries are valid. `push` replaces the array when
+   * it is full.
+   */
   items: Int32Array
   length = 0
 

@@ -26,8 +26,8 @@ const SMALL_VALUES_MAX = 1 << 30
 
 export interface IsolationHistoryOptions {
   /**
-   * The value of every key before the first transaction. A read of this value is a read of the initial state if no
-   * transaction wrote it. A read of null always is.
+   * The value of every key before the first transaction. A read that returns this value counts as a read of the initial
+   * state, unless some transaction wrote the same value. A read of null always counts as one.
    */
   readonly initialValue?: HistoryValue
 }
@@ -88,7 +88,10 @@ export class IsolationHistoryBuilder {
     this.#operation(INTERMEDIATE_WRITE, this.#keyId(key), this.#valueCode(value))
   }
 
-  /** Records a write of an aborted transaction, called by `event`. No transaction may read it. */
+  /**
+   * Records a write of an aborted transaction, so that any read of the value is reported as an anomaly. `event` is the
+   * index of the transaction's call event.
+   */
   abortedWrite(key: HistoryValue, value: HistoryValue, event: number): void {
     const id = this.#keyId(key)
     let values = this.#aborted.get(id)
@@ -185,7 +188,10 @@ interface Gathered {
   readonly initialCodes: ReadonlySet<number>
 }
 
-/** Finds the write of each read: one pass over all operations for writes, one for reads. */
+/**
+ * Matches each read to the write whose value it returned. A first pass indexes the writes, and a second looks up the
+ * reads.
+ */
 class Resolution {
   readonly #gathered: Gathered
   readonly #builder: IsolationHistoryBuilder
@@ -283,7 +289,8 @@ class Resolution {
       return
     }
     const [first, second] = [this.#transactionOf[other]!, this.#transactionOf[operation]!]
-    // If one transaction writes a value twice, the later write was indexed first and is kept.
+    // One transaction wrote the same value twice, so the writer is not ambiguous. Keep the existing entry, which is the
+    // later of the two writes.
     if (first === second) return
     const writers = this.#duplicates.get(other)
     if (writers === undefined) this.#duplicates.set(other, [first, second])

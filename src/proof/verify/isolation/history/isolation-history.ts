@@ -20,7 +20,10 @@ export interface IsolationArrays {
   readonly key: Int32Array
   /** The numeric code of each operation's value. Equal values have equal codes, and `value()` decodes them. */
   readonly value: Int32Array
-  /** Transaction t's reads from other transactions, in order, are `readStart[t]` up to (excluding) `readStart[t + 1]`. */
+  /**
+   * Offsets into `readKey` and `readWriter`, which list in order each transaction's reads of values that it did not
+   * write. Transaction t has the entries from `readStart[t]` up to (excluding) `readStart[t + 1]`.
+   */
   readonly readStart: Int32Array
   readonly readKey: Int32Array
   /** For each read, the transaction that wrote the value, or `initial` for the initial state. It is never the reader itself. */

@@ -8,16 +8,16 @@ import { IsolationHistoryBuilder, type IsolationHistoryOptions } from './isolati
 import { addTransaction } from './isolation-history-of.ts'
 
 /**
- * Which order constrains transactions besides their reads and writes: none, each client's call order, or also
- * real time.
+ * The order that a check requires transactions to respect, beyond their data dependencies. `process` is each client's
+ * call order, and `realtime` adds the real-time order across clients.
  */
 export type KeptOrder = 'none' | 'process' | 'realtime'
 
 export interface OrderedHistoryOptions extends IsolationHistoryOptions {
   readonly kept: KeptOrder
   /**
-   * Applies when `kept` is `none`. If true, a transaction can share a session with a transaction that it read from. If
-   * false (the default), each transaction gets its own session.
+   * Whether to put a transaction in the same artificial session as one that it read from. Fewer sessions make the check
+   * cheaper. By default each transaction gets its own session. Applies only when `kept` is `none`.
    */
   readonly joinsReaders?: boolean
 }

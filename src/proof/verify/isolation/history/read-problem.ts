@@ -18,9 +18,12 @@ export interface ReadProblem {
   readonly reader: number
   readonly key: string
   readonly value: string
-  /** The numbers of the transactions that wrote the value. For `G1a`, the event of the aborted one. */
+  /**
+   * The ids of the transactions that wrote the value. For an aborted read (`G1a`), this holds the index of the aborted
+   * transaction's call event instead.
+   */
   readonly writers: readonly number[]
-  /** For `internal`: the value that the transaction had written. */
+  /** For an `internal` anomaly, the value that the reader itself had written and should have read back. */
   readonly own?: string
 }
 

@@ -1,11 +1,14 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 
 /**
- * Versions and their readers. A version is a transaction's last write to a key, and is numbered by its index in
- * `writeKey`. The initial versions follow, one for each key.
+ * An index of which transactions read each version of a key. A version is a transaction's last write to a key, and its
+ * id is the write's index in `writeKey`. The keys' initial values take the ids after those.
  */
 export class ReadSlots {
-  /** The distinct versions that transaction t read from others: `slotStart[t]` up to (excluding) `slotStart[t + 1]`. */
+  /**
+   * Offsets into `slotKey` and `slotWriter`, which list the distinct versions that each transaction read from other
+   * transactions. Transaction t has the entries from `slotStart[t]` up to (excluding) `slotStart[t + 1]`.
+   */
   readonly slotStart: Int32Array
   readonly slotKey: Int32Array
   readonly slotWriter: Int32Array

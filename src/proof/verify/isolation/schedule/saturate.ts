@@ -46,7 +46,10 @@ export type Saturation =
       readonly kind: 'saturated'
       readonly graph: ChainGraph
       readonly edges: InferredEdges
-      /** Per node: how many nodes must precede it, which approximates when it ran. */
+      /**
+       * For each graph node, the number of nodes that must precede it. This approximates when the node's transaction
+       * ran.
+       */
       readonly rank: Int32Array
       readonly memoryBytes: number
     }
@@ -207,7 +210,8 @@ class Round {
       const start = byKey.writerStart[group]!
       const end = byKey.writerStart[group + 1]!
       const first = sessionStart[session]!
-      // This session's transactions numbered below `committed` committed before the read, according to its vector clock.
+      // Use the reader's vector clock to find which of this session's transactions must have committed before the read.
+      // They are the ones with an id less than `committed`.
       const committed = first + Math.floor(this.#clocks[readNode * this.#width + session]! / scale)
       const place = indexBelow(byKey.writers, start, end, committed, start)
       if (place > start) {
@@ -227,8 +231,9 @@ class Round {
   }
 
   /**
-   * Binary search for the first writer, among those of one session from `start` to `end`, that commits after `node`. The
-   * initial state (-1) precedes all of them.
+   * Returns the index of the first writer that must commit after `node`, by binary search in `byKey.writers` from
+   * `start` to `end`. That range belongs to one session. A `node` of -1 is the initial state, which precedes every
+   * writer.
    */
   #firstAfter(node: number, start: number, end: number): number {
     if (node === -1) return start

@@ -30,7 +30,10 @@ type SearchEnd =
   | { readonly kind: 'spent'; readonly what: 'memory' | 'steps' }
 
 const STEPS_BETWEEN_LOOKS = 1 << 13
-/** After this many dead ends without progress, the search abandons about this many of its latest choices at once. */
+/**
+ * The initial number of dead ends without progress that makes the search backtrack over many choices at once, instead
+ * of one. It is also roughly the number of choices that are undone.
+ */
 const DEAD_ENDS_MAX = 32
 /**
  * The initial and maximum number of nodes that the lookahead for dead ends (`#isDoomed`) visits. A limit is safe,
@@ -54,12 +57,15 @@ class Search {
   readonly #chains: number
   /** For each session, how many of its nodes are in the order built so far. */
   readonly #frontier: Int32Array
-  /** For each key, the writer of its newest version. `#pending` counts that version's readers not yet in the order. */
+  /**
+   * For each key, the transaction that last wrote it in the order built so far. `#pending` counts the transactions that
+   * have yet to read that write.
+   */
   readonly #newest: Int32Array
   readonly #pending: Int32Array
-  /** Per key: the newest version, as `ReadSlots` numbers them. */
+  /** For each key, the id of its newest version in the order built so far. `ReadSlots` assigns the ids. */
   readonly #version: Int32Array
-  /** Per key: the running, uncommitted transaction that writes it; -1 if there is none. */
+  /** For each key, the uncommitted transaction that holds its write lock; -1 if there is none. */
   readonly #lockedBy: Int32Array
   /** For each key, the number of its writers that are not yet in the order. */
   readonly #writersLeft: Int32Array
@@ -110,8 +116,8 @@ class Search {
   }
 
   run(): SearchResult {
-    // Each stack frame is one choice point. Its untried candidates are in `choices` from `start`, best last, and
-    // `trail` is the length of the order before the choice.
+    // The backtracking stack has one frame per choice point. A frame's untried candidates begin at `choices[start]`,
+    // with the best one last. Its `trail` is the number of nodes that were in the order before the choice.
     const choices = new IntList()
     const frames: { start: number; trail: number }[] = []
     for (;;) {
@@ -158,8 +164,9 @@ class Search {
   }
 
   /**
-   * Escapes a run of dead ends by undoing many choices at once, twice as many each time, and varying their order. Dead
-   * ends are remembered, so no work is lost and the search still terminates.
+   * Escapes a series of dead ends by undoing many choices at once and retrying them in a different order. Each call
+   * undoes twice as many as the previous call. Dead ends stay memoized, so no work is lost and the search still
+   * terminates.
    */
   #leave(frames: { start: number; trail: number }[], choices: IntList): void {
     const kept = Math.max(0, frames.length - this.#deadEndsMax)
@@ -303,9 +310,10 @@ class Search {
     const locks = forbidsWriteConflicts && this.#isRead(node)
     if (!locks && !this.#isWrite(node)) return true
     for (let at = start; at < end; at++) {
-      // No other remaining transaction writes this key, so this write cannot block one.
+      // This is the key's only remaining writer, so it cannot block another writer.
       if (this.#writersLeft[writeKey[at]!] === 1) continue
-      // No transaction reads this version, so it blocks no later writer, unless this node takes a write lock.
+      // A write blocks later writers of the key only through a write lock, or through readers that still need its
+      // value. This write has neither.
       if (!locks && slots.readers[at] === 0) continue
       return false
     }
@@ -362,8 +370,8 @@ class Search {
   }
 
   /**
-   * Queues for the lookahead the nodes that must precede `node` and are not yet in the order. It assumes that the
-   * candidate's writes (`#supposed`) are the newest versions.
+   * Adds to the lookahead's queue every node that must precede `node` and is not yet in the order. It acts as if the
+   * writes of the transaction being tested (`#supposed`) had already committed.
    */
   #visitBefore(node: number): void {
     const { graph, nodes, history, forbidsWriteConflicts } = this.#input
@@ -396,7 +404,8 @@ class Search {
     const { nodes, history } = this.#input
     const { writeStart, writeKey } = history.arrays
     const transaction = nodes.transaction(node)
-    // The first `starts` queued nodes are the key's readers. Their own writes follow their reads, so are not conflicts.
+    // The queue begins with the readers of `key`, and `starts` counts them. A reader may overwrite the key itself
+    // without a conflict, because it writes after it reads.
     const starts = key === -1 ? 0 : this.#found.length
     for (let at = 0; at < this.#found.length && at < this.#walkMax; at++) {
       this.#steps++
@@ -453,7 +462,8 @@ class Search {
         const key = writeKey[at]!
         this.#version[key] = this.#overwritten.items[--this.#overwritten.length]!
         this.#newest[key] = this.#overwritten.items[--this.#overwritten.length]!
-        // The restored version has no remaining readers, or it could not have been overwritten.
+        // The search overwrites a version only after all its readers have read it, so the restored version has no
+        // pending readers.
         this.#pending[key] = 0
         this.#writersLeft[key]!++
       }

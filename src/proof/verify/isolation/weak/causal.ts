@@ -53,7 +53,7 @@ export function causalConstraints(
     let row: number
     if (isFirst) row = pool.allocate()
     else if (uses[reader - 1] === 1) {
-      // No other transaction needs the clock of the session's previous one, so reuse it.
+      // Reuse the vector clock of the session's previous transaction in place, because nothing else needs it.
       row = rowOf[reader - 1]!
       uses[reader - 1] = 0
     } else {
@@ -91,7 +91,8 @@ export function causalConstraints(
         const of = groupSession[group]!
         const before = clocks[base + of]!
         if (before === 0) continue
-        // No edge is needed from a transaction that causally precedes the writer.
+        // Skip this session if the writer had already seen every transaction of it that the reader saw. Those
+        // transactions are already ordered before the writer, so they need no new edge.
         if (writerBase >= 0 && of !== writerSession && clocks[writerBase + of]! >= before) continue
         const first = sessionStart[of]!
         const place = indexBelow(
@@ -123,7 +124,10 @@ export function causalConstraints(
   return constraints
 }
 
-/** Counts the uses of each transaction's vector clock: one by its session successor, and one by each read from it. */
+/**
+ * Computes a reference count for each transaction's vector clock. The next transaction of the same session counts once,
+ * and so does each read of a value that the transaction wrote.
+ */
 function usesOf(history: IsolationHistory): Int32Array {
   const { sessionStart, readWriter } = history.arrays
   const uses = new Int32Array(history.transactions + 1).fill(1)

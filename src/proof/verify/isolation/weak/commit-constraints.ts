@@ -5,13 +5,13 @@ import type { IsolationHistory } from '../history/isolation-history.ts'
 export interface StaleInitialRead {
   readonly reader: number
   readonly key: number
-  /** The writer that it must have seen. */
+  /** The transaction whose write the reader should have read instead of the initial value. */
   readonly overwriter: number
 }
 
 /**
- * The constraints that a level puts on every commit order, in addition to session order and reads following
- * their writes.
+ * The constraints that an isolation level puts on the commit order. They exclude the two that always apply: session
+ * order, and that a write precedes its reads.
  */
 export class CommitConstraints {
   readonly edges = new InferredEdges()

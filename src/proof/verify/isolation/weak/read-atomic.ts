@@ -31,7 +31,8 @@ export function readAtomicConstraints(history: IsolationHistory): CommitConstrai
         steps++
         if (keyReader[key] === reader && keyWriter[key] === writer) continue
         if (keyReader[key] === reader) {
-          // The transaction read two different values of one key, so each writer must have committed before the other.
+          // A non-repeatable read: the transaction read two different values of one key. Each of the two writers would
+          // have to commit before the other, which is a cycle.
           notRepeatable(history, constraints, keyWriter[key]!, writer, reader, key)
         }
         keyReader[key] = reader

@@ -17,8 +17,8 @@ export function readCommittedConstraints(history: IsolationHistory): CommitConst
   const firstReader = new Int32Array(history.transactions + 1).fill(-1)
   const firstRead = new Int32Array(history.transactions + 1)
   const laterReader = new Int32Array(history.keys).fill(-1)
-  // For each key, `nextWriter` is the transaction from which the reader next reads that key. `otherWriter` is the first
-  // different transaction from which it reads the key after that.
+  // Lookup tables for the later reads of the transaction being scanned. `nextWriter[key]` wrote the value that its next
+  // read of `key` returns. `otherWriter[key]` is the first different writer among the reads of `key` after that one.
   const nextWriter = new Int32Array(history.keys)
   const otherWriter = new Int32Array(history.keys)
   constraints.memoryBytes = 8 * history.transactions + 12 * history.keys + writeSets.memoryBytes

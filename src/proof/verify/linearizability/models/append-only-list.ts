@@ -20,7 +20,7 @@ export type AppendOnlyListInput =
   | { readonly kind: 'append'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }
 
-/** For a read, the whole list, or undefined to match anything. Ignored for an append. */
+/** The whole list that a read returned. Undefined means that the result is not checked. Appends ignore this output. */
 export type AppendOnlyListOutput = readonly HistoryValue[] | undefined
 
 /**
@@ -46,8 +46,8 @@ function listModel(
   return {
     name: 'append-only-list',
     options,
-    // Create a new root list for each check. A list caches all lists derived from it, which are then freed when the
-    // check ends.
+    // Create a new initial list for each check. A `GrownList` caches every list derived from it, so a shared one would
+    // keep them all in memory after the check.
     get initial() {
       return GrownList.of(initial)
     },

@@ -6,7 +6,7 @@ export type CounterInput =
   | { readonly kind: 'read'; readonly key?: string }
   | { readonly kind: 'add'; readonly by: number; readonly key?: string }
 
-/** For a read, the value, or undefined to match anything. Ignored for an add. */
+/** The value that a read returned. Undefined means that the result is not checked. Adds ignore this output. */
 export type CounterOutput = number | undefined
 
 /**

@@ -5,7 +5,7 @@ import { type ElementKey, elementKey } from './element-key.ts'
 class Universe {
   readonly elements: HistoryValue[] = []
   readonly #numbers = new Map<ElementKey, number>()
-  /** Caches the element numbers of each read, because one result is compared with many sets. */
+  /** Caches each read's result as an array of element ids, because the search compares one result with many sets. */
   readonly #read = new WeakMap<readonly HistoryValue[], Int32Array>()
 
   numberOf(element: HistoryValue): number {

@@ -20,8 +20,8 @@ export type FencedLockOutput = number | boolean | undefined
 interface Grant {
   readonly isHeld: boolean
   /**
-   * The newest fencing token known to be granted. If `isTokenKnown` is false, an acquire with an unknown outcome holds
-   * the lock, with some token greater than this.
+   * The newest fencing token that an acquire returned. If `isTokenKnown` is false, the lock was taken later by an
+   * acquire that got no response, so the holder's token is some greater number.
    */
   readonly token: number
   readonly isTokenKnown: boolean

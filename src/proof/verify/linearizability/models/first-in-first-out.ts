@@ -10,8 +10,8 @@ import type { QueueInput, QueueOutput } from './queue-operation.ts'
  *
  * - If one element's dequeue returned before another's was called, the first element was enqueued first.
  * - An unknown dequeue cannot remove an element that an acknowledged dequeue has yet to return.
- * - An element that no dequeue returned either stays in the queue or is removed by an unknown dequeue. So an element
- *   that is still to be returned has at most as many of those ahead of it as there are unknown dequeues left.
+ * - An element that no dequeue returned can only be removed by an unknown dequeue. Enough unknown dequeues must
+ *   therefore remain to remove all such elements that are ahead of an element that must still be returned.
  * - An unknown enqueue of an element that no dequeue returned can be treated as not having happened.
  * - If no dequeue is unknown, the nth element enqueued is the nth dequeued.
  */
@@ -97,8 +97,8 @@ interface Ranks {
 class FirstInFirstOut implements Pruning {
   readonly #queue: NumberedQueue
   /**
-   * For each element, how many dequeues that returned it are not yet linearized. `#enqueuesLeft` counts the same for
-   * its enqueues, and `#takes` counts all dequeues that returned it.
+   * Three counters per queue element. `#takes` counts the dequeues that returned the element, and `#takesLeft` counts
+   * those not yet linearized. `#enqueuesLeft` counts the element's enqueues that are not yet linearized.
    */
   readonly #takesLeft: Int32Array
   readonly #enqueuesLeft: Int32Array
@@ -194,8 +194,9 @@ class FirstInFirstOut implements Pruning {
   }
 
   /**
-   * Whether the queue's last element can never be dequeued: more elements that no dequeue returned are ahead of it than
-   * the remaining dequeues with an unknown outcome can remove.
+   * Whether the queue's last element can never reach the front. An element that no dequeue returned can only be removed
+   * by a dequeue with an unknown outcome. The last element is stuck if there are too few such dequeues left to remove
+   * all such elements ahead of it.
    */
   #isBlocked(state: number): boolean {
     const contents = this.#queue.contentsOf(state)

@@ -3,8 +3,8 @@ import { equalValues } from '../../history/value/equal-values.ts'
 import { type ElementKey, elementKey } from './element-key.ts'
 
 /**
- * A persistent append-only list, stored as its prefix plus one element. Appending copies nothing, and equal
- * lists that grew from the same root are one object with one number.
+ * An immutable append-only list, stored as a reference to its prefix plus its last element, so appending copies
+ * nothing. Lists are interned: equal lists derived from the same root list are the same object.
  */
 export class GrownList {
   readonly length: number

@@ -23,7 +23,9 @@ export type KeyValueStoreInput =
   /** An absent key counts as an empty string. */
   | { readonly kind: 'append'; readonly key: string; readonly value: string }
 
-/** For a get, the value, or undefined to match anything. Ignored for the other operations. */
+/**
+ * The value that a get returned. Undefined means that the result is not checked. Other operations ignore this output.
+ */
 export type KeyValueStoreOutput = HistoryValue | undefined
 
 /**

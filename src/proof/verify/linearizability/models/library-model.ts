@@ -10,7 +10,7 @@ import type { Model } from '../model.ts'
 
 /** A built-in model, which can also decode recorded histories. */
 export interface LibraryModel<State, Input, Output> extends Model<State, Input, Output> {
-  /** In kebab case, as the command line calls it: `cas-register`. */
+  /** The model's name as it is given on the command line, such as `cas-register`. */
   readonly name: string
   /** The model's options. `modelNamed(name, options)` recreates it in another thread. */
   readonly options: ModelOptions
@@ -20,7 +20,7 @@ export interface LibraryModel<State, Input, Output> extends Model<State, Input, 
   decode(history: RecordedHistory): History<Input, Output>
 }
 
-/** Unset options follow the origin of a recorded history; see `HistoryOrigin`. */
+/** Options of the built-in models. Their defaults depend on the tool that recorded the history; see `HistoryOrigin`. */
 export interface ModelOptions {
   /** The initial value of a register, a key, a counter or a list. */
   readonly initial?: HistoryValue
@@ -35,15 +35,18 @@ export interface ModelOptions {
 /** Creates the error for a call's value or response that has the wrong shape. */
 export type WrongShape = (part: 'value' | 'answer', expected: string) => HistoryError
 
-/** Decodes one function of a recorded history. Returning undefined omits the operation. */
+/**
+ * Converts a recorded operation of one type, such as `read`, to the model's input and output. Returning undefined omits
+ * the operation from the check.
+ */
 export type Decode<Input, Output> = (
   operation: RecordedOperation,
   wrongShape: WrongShape,
 ) => { readonly input: Input; readonly output: Output | undefined } | undefined
 
 /**
- * Decodes the operations of a recorded history. A failed operation is taken not to have happened, unless `failed` interprets
- * the failure as a response.
+ * Converts a recorded history's operations to a model's inputs and outputs. A failed operation is dropped, unless the
+ * `failed` callback returns true to say that it ran and the failure is its result.
  */
 export function decodeWith<Input, Output>(
   history: RecordedHistory,
@@ -114,7 +117,7 @@ const ONE_OBJECT: readonly string[] = ['']
 export const callText = (name: string, key: string | undefined, ...parts: readonly string[]): string =>
   [name, ...(key === undefined ? [] : [key]), ...parts].join(' ')
 
-/** Formats a value for a drawing, without quotes around simple strings. */
+/** Formats a value compactly for a counterexample, without quotes around simple strings. */
 export function shortText(value: HistoryValue | undefined): string {
   if (typeof value === 'string' && /^[\w.-]+$/.test(value)) return value
   return formatValue(value, { charactersMax: 40 })

@@ -25,8 +25,8 @@ export function longestRead<State, Read>(
 ): PruningFor {
   const lengths = Int32Array.from(reads, (read) => (read === undefined ? -1 : growth.readLengthOf(read)))
   /**
-   * A cache of prefix comparisons, keyed by the operation with the longest read. For each operation it holds 1 if its
-   * result is a prefix of that read, 2 if it is not, and 0 if they were not compared yet.
+   * Caches whether one read's result is a prefix of the longest read's result. `compared.get(longest)[operation]` is 1
+   * for yes, 2 for no, and 0 if not yet computed.
    */
   const compared = new Map<number, Uint8Array>()
   const isBeginning = (operation: number, longest: number): boolean => {

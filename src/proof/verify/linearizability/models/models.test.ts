@@ -85,14 +85,14 @@ function wholeOf(model: Model<Any, Any, Any>): Model<ReadonlyMap<string, Any>, A
   }
 }
 
-/** Verifies the witness by trying every order. */
+/** Checks by brute force that a counterexample is valid and minimal. */
 function expectIrreducible(
   history: History<Any, Any>,
   model: Model<Any, Any, Any>,
   { conflict, blocked, isIrreducible, prefix }: Witness,
   seed: number,
 ): void {
-  // The reported order contains every operation that had returned, exactly once.
+  // `prefix` must list, exactly once, every operation that returned before the offending operation (`blocked`) did.
   const parts = partsOf(history, specificationOf(model))
   const part = parts.find(({ operations }) => operations.some(({ call }) => call === blocked.call))!
   const returned = part.operations.filter((each) => each.outcome === 'ok' && each.return! < blocked.return!)

@@ -28,7 +28,10 @@ export const models = {
   set,
   counter,
   appendOnlyList,
-  /** Dure's own store, with the versions that it reports. For histories of a `HistoryRecorder`. */
+  /**
+   * The model of Dure's key-value store, which also checks the reported versions. Use it with histories from a
+   * `HistoryRecorder`.
+   */
   versionedKeyValue: () => keyValueModel,
 } as const
 

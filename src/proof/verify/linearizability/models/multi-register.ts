@@ -21,7 +21,7 @@ export type MultiRegisterStep =
   | { readonly kind: 'read'; readonly key: string }
   | { readonly kind: 'write'; readonly key: string; readonly value: HistoryValue }
 
-/** The result of each step. Undefined for writes, and to match anything. */
+/** The value that each step read. An entry is undefined for a write, and for a read whose result is not checked. */
 export type MultiRegisterOutput = readonly (HistoryValue | undefined)[]
 
 type Registers = ReadonlyMap<string, HistoryValue>

@@ -33,8 +33,8 @@ export type CasRegisterInput =
     }
 
 /**
- * For a read, the value, or undefined to match anything. For a compare-and-set, whether it succeeded. Ignored
- * for a write.
+ * The value that a read returned, or whether a compare-and-set succeeded. A read whose output is undefined is not
+ * checked. Writes ignore this output.
  */
 export type RegisterOutput = HistoryValue | undefined
 
@@ -129,8 +129,8 @@ function registerModel(name: 'register' | 'cas-register', options: ModelOptions)
 }
 
 /**
- * The default model options for histories that this tool recorded. For example, registers start at 0 in Jepsen's own
- * tests, while in its etcd logs they start absent, and a read of nil means absent.
+ * Returns the default model options for histories recorded by the tool `origin`. For example, registers start at 0 in
+ * Jepsen's own tests. In Jepsen's etcd logs they start absent, and a read of nil means absent.
  */
 export function originOptions(origin: HistoryOrigin): ModelOptions {
   switch (origin) {

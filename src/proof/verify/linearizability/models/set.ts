@@ -21,7 +21,10 @@ export type SetInput =
   | { readonly kind: 'add' | 'remove'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }
 
-/** For a read, all elements, or undefined to match anything. Ignored for the other operations. */
+/**
+ * The elements that a read returned. Undefined means that the result is not checked. Other operations ignore this
+ * output.
+ */
 export type SetOutput = readonly HistoryValue[] | undefined
 
 /**
@@ -80,8 +83,8 @@ function setModel(
 }
 
 /**
- * A set history with numbered elements. For each operation it holds the element that is added or removed (-1 if none), and
- * the elements that were read.
+ * The operations on a set, with each element replaced by an integer id. For each operation, it stores the element added
+ * or removed (-1 if none) and the elements read.
  */
 class NumberedSet {
   readonly adds: Int32Array

@@ -122,7 +122,7 @@ class NumberedCells<State, Input, Output> implements Cells {
 class SingleWriters implements Pruning {
   readonly #cells: Cells
   readonly #chosen: Int32Array
-  /** By value: how many operations may write it, counting the initial state as one. */
+  /** For each value, the number of operations that may have written it. Being the initial value counts as one write. */
   readonly #writers: Int32Array
   /** For each value, how many acknowledged operations that must read it are not yet linearized. */
   readonly #needed: Int32Array
@@ -174,7 +174,7 @@ class SingleWriters implements Pruning {
         if (this.#writers[value] === 1) stretches[value] = { write: spans[operation]!, reads: [] }
     for (const operation of this.#chosen) {
       for (const value of effects[operation]!.sees) {
-        // No operation writes this value.
+        // A read of a value that was never written is a contradiction.
         if (this.#writers[value] === 0) return true
         stretches[value]?.reads.push(spans[operation]!)
       }

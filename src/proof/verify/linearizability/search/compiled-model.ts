@@ -17,7 +17,7 @@ export interface CompiledModel {
   readonly answered: Int32Array
   /** The number of distinct ids in `calls` and `answered`. */
   readonly kinds: number
-  /** The pruning hints for a subset of the operations, given in call order. */
+  /** Returns the model's pruning rules for a search over the operations in `chosen`, which must be in call order. */
   pruningFor(chosen: Int32Array): Pruning | undefined
   /** The estimated memory of the states and caches. */
   readonly memoryBytes: number

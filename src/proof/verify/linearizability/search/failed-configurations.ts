@@ -16,9 +16,9 @@ export class FailedConfigurations {
   /** The hash buckets. Each holds the number of its newest entry plus one, or 0 if it is empty. */
   #heads = new Int32Array(1 << 6)
   /**
-   * The memoized configurations, in blocks of integers. Each entry holds its hash, the previous entry of its bucket,
-   * the next return, the model's state, and the bit set of linearized operations. Full blocks are never copied, so
-   * `memoryBytes` is also the peak.
+   * The memoized dead ends, packed into blocks of integers. Each entry holds its hash, a link to the previous entry in
+   * its hash bucket, and the search state: the next return event, the model's state and the bit set of linearized
+   * operations. The table grows without copying full blocks, so `memoryBytes` is also its peak memory use.
    */
   readonly #blocks: Int32Array[] = []
   #count = 0
@@ -67,7 +67,8 @@ export class FailedConfigurations {
         this.#covers(entries, at + BITS, bits)
       )
         return true
-      // Limiting the lookup is safe: a configuration that is missed is only searched again.
+      // Stop after `LOOKS_MAX` entries of the hash bucket. A false miss is safe: the search only explores a dead end
+      // again.
       if (++looks === LOOKS_MAX) return false
       entry = entries[at + PREVIOUS]!
     }

@@ -45,8 +45,8 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
       const isAnswered = outcome === 'ok'
       const call = numberOf(structuralKey(input))
       this.calls[i] = call
-      // `kinds` holds keys for inputs and keys for input-output pairs. Only a pair's key starts with a space, so the
-      // two cannot collide.
+      // Inputs and input-output pairs get their ids from the same map. The leading space keeps a pair's key from
+      // colliding with an input's key.
       this.answered[i] = isAnswered ? numberOf(` ${call} ${structuralKey(output)}`) : call
       if (model.observes?.(input, isAnswered ? output : undefined) === true) this.observes[i] = 1
     }

@@ -6,7 +6,10 @@ export class Times {
    * never.
    */
   readonly returns: Float64Array
-  /** 1 for operations that either took effect by their return or never did. */
+  /**
+   * 1 for each operation that the search may leave out. If the search includes such an operation, it must still take
+   * effect before its return.
+   */
   readonly isSkippable: Uint8Array
   /** The operations that returned, sorted by return time. */
   readonly byReturn: Int32Array
@@ -36,8 +39,8 @@ export class Schedule {
   /** For each operation, its index in `byReturn`; -1 if it has no return because its outcome is unknown. */
   readonly returnOf: Int32Array
   /**
-   * For each return, how many operations that have a return were called before it. `optionalCalledBefore` counts the
-   * same for operations with an unknown outcome.
+   * `calledBefore[i]` is the number of operations in `required` that were called before the i-th return event.
+   * `optionalCalledBefore` is the same count for `optional`, the operations with an unknown outcome.
    */
   readonly calledBefore: Int32Array
   readonly optionalCalledBefore: Int32Array
@@ -50,14 +53,14 @@ export class Schedule {
    */
   readonly bitOf: Int32Array
   /**
-   * 1 for operations that a valid order may omit: those with an unknown outcome, and those that either took effect by
-   * their return or never did.
+   * 1 for each operation that a valid order may omit, because its outcome is unknown or it is marked in
+   * `Times.isSkippable`.
    */
   readonly isFree: Uint8Array
   readonly requiredWords: number
   readonly optionalWords: number
 
-  /** `chosen` selects a subset of the operations, in call order. */
+  /** Builds the schedule for the operations in `chosen`, which must be in call order. */
   constructor({ calls, returns, isSkippable, byReturn }: Times, chosen: Int32Array) {
     const isChosen = new Uint8Array(calls.length)
     const required = new Int32Array(chosen.length)

@@ -18,8 +18,8 @@ export class Search {
   readonly #required: number
   steps = 0
 
-  // A linked list, in call order, of the operations that have a return and are not yet linearized. Its items are
-  // indexes in `schedule.required`, and `#required` is its head.
+  // The forward links of a doubly linked list of the completed operations that are not yet linearized, in call order.
+  // Nodes are indexes into `schedule.required`, and the sentinel head has index `#required`.
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #placeInCalls: Int32Array
@@ -31,7 +31,7 @@ export class Search {
   #trailLength = 0
   #placedRequired = 0
 
-  // The model's current state. With the fields below, it forms the search's configuration.
+  // The id of the model's state after the operations linearized so far.
   #state: number
   /** The index in `schedule.byReturn` of the earliest-returning operation that is not yet linearized. */
   #nextReturn = 0
@@ -40,8 +40,8 @@ export class Search {
   #bitsHash = 0
   readonly #bitHashes: Int32Array
   /**
-   * The last linearized operation if it is optional (for example, its outcome is unknown), and otherwise -1. The search
-   * continues from an optional operation only with operations that depend on it (see `#pendingCouldWait`).
+   * The most recently linearized operation, if a valid order could omit it, for example because its outcome is unknown.
+   * Otherwise -1. The search next tries only operations that depend on this one's effect (see `#pendingCouldWait`).
    */
   #pending = -1
   #stateBeforePending = 0
@@ -56,7 +56,7 @@ export class Search {
   readonly #frames: Int32Array
   readonly #frameLength: number
 
-  /** Searches the operations in `chosen`, given in call order. The model may know others too. */
+  /** Prepares a search over `chosen`, which lists some or all of the model's operations in call order. */
   constructor(times: Times, model: CompiledModel, chosen: Int32Array) {
     const schedule = new Schedule(times, chosen)
     const { operations, required, requiredWords, optionalWords } = schedule
@@ -170,7 +170,8 @@ export class Search {
   }
 
   /**
-   * Makes the choice that the operation with the next return never took effect. Only skippable operations allow this.
+   * Tries the branch in which the next operation to return never took effect. That operation must be marked as
+   * skippable.
    */
   #skip(): boolean {
     this.#pushFrame()
@@ -234,9 +235,10 @@ export class Search {
   }
 
   /**
-   * Whether to skip `operation` because an interchangeable one should be linearized first. That is an operation with
-   * the same input and result that returns earlier or, if the outcome of `operation` is unknown, an acknowledged one
-   * with the same input and the same effect on the current state.
+   * Whether to postpone `operation` in favor of an interchangeable operation, so that the search tries only one of
+   * their two orders. Of two operations with the same input and result, the one that returns earlier goes first. An
+   * operation with an unknown outcome yields to an acknowledged one with the same input and the same effect on the
+   * current state.
    */
   #twinGoesFirst(operation: number, isOptional: boolean, after: number): boolean {
     const { required, returnOf } = this.#schedule
@@ -255,16 +257,16 @@ export class Search {
   }
 
   /**
-   * Whether the last linearized operation (`#pending`), whose outcome is unknown, could instead follow `operation` or
-   * be omitted, with the same resulting state. If so, this order is redundant: another branch of the search tries that
-   * one.
+   * Whether linearizing `operation` right after `#pending`, an operation with an unknown outcome, is redundant. It is
+   * redundant if swapping the two, or omitting `#pending`, gives the same state, because another branch of the search
+   * covers those cases.
    */
   #pendingCouldWait(operation: number, isFree: boolean, after: number): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === REFUSED) return false
     if (without === after) return true
-    // If both operations are optional, this rule would prune each of their two orders in favor of the other. Keep the
-    // order that has the lower index first.
+    // If A and B are both optional, the swap test below could prune both A, B and B, A. Keep the order that has the
+    // lower index first.
     if (isFree && this.#pending < operation) return false
     return this.#model.step(without, this.#pending) === after
   }
@@ -339,8 +341,8 @@ export class Search {
   }
 
   /**
-   * Takes an operation out of the order when backtracking. For an operation that has a return it leaves `#bits` alone,
-   * because `#popFrame` restores those bits.
+   * Removes an operation from the order when backtracking. Its bit in `#bits` is cleared here only if its outcome is
+   * unknown; `#popFrame` restores the bits of completed operations.
    */
   #remove(operation: number): void {
     this.#placed[operation] = this.#skipped[operation] = 0

@@ -37,8 +37,8 @@ function objectKey(value: object): string {
 }
 
 /**
- * Builds the key of an object's fields, sorted by name. It sorts only on meeting a field out of order, because objects
- * of one kind usually come from one place in the code, and are often sorted already.
+ * Serializes an object's fields in name order. The fields are often in that order already, so this sorts only if it
+ * finds one that is not.
  */
 function fieldsKey(value: Record<string, unknown>): string {
   let text = ''

@@ -20,7 +20,7 @@ export class FailedConfigurations<State> {
     this.#bits = new Int32Array((operations + 31) >> 5)
   }
 
-  /** Estimates each state at a few hundred bytes. */
+  /** The estimated memory use: 400 bytes per memoized dead end, plus its bit set. */
   get memoryBytes(): number {
     return this.#count * (400 + this.#bits.byteLength)
   }

@@ -200,16 +200,16 @@ export class VersionedSearch<State> implements PartSearch {
   }
 
   /**
-   * Whether the last linearized operation (`#pending`), whose outcome is unknown, could instead follow `operation` or
-   * be omitted, with the same resulting state. If so, this order is redundant: another branch of the search tries that
-   * one.
+   * Whether linearizing `operation` right after `#pending`, an operation with an unknown outcome, is redundant. It is
+   * redundant if swapping the two, or omitting `#pending`, gives the same state, because another branch of the search
+   * covers those cases.
    */
   #pendingCouldWait(operation: number, isOptional: boolean, after: State): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === undefined) return false
     if (this.#model.equal(without, after)) return true
-    // If both operations have an unknown outcome, this rule would prune each of their two orders in favor of the other.
-    // Keep the order that has the lower index first.
+    // If A and B both have an unknown outcome, the swap test below could prune both A, B and B, A. Keep the order that
+    // has the lower index first.
     if (isOptional && this.#pending < operation) return false
     const swapped = this.#model.step(without, this.#pending)
     return swapped !== undefined && this.#model.equal(swapped, after)
@@ -242,8 +242,8 @@ export class VersionedSearch<State> implements PartSearch {
       if (frame === undefined) return false
       const { operation } = frame
       if (remember && this.#pending < 0) this.#failed.add(this.#state, reason)
-      // Memoize only the configuration that failed. The earlier ones that this loop skips lead only to it, so they need
-      // no entries of their own.
+      // Memoize only the dead end itself. The earlier search states that this loop unwinds can only lead back to that
+      // dead end, so they need no entries of their own.
       remember = false
       this.#unplace(operation)
       this.#state = frame.state
@@ -265,9 +265,9 @@ export class VersionedSearch<State> implements PartSearch {
   }
 
   /**
-   * Returns the keys that matter for the search's next choice. It starts with the keys of the remaining operation that
-   * returns first, and repeatedly adds the keys of any operation that could precede it and shares a key with the set.
-   * Operations on other keys commute with these, so the search can postpone them.
+   * Returns the keys that matter for the search's next choice. The set starts with the keys of X, the remaining
+   * operation that returns first. It then grows by the keys of every operation that could precede X and shares a key
+   * with the set. Operations on other keys cannot affect X, so the search postpones them.
    */
   #currentReach(): KeySet {
     if (this.#reach !== undefined) return this.#reach

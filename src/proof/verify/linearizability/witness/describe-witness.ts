@@ -106,7 +106,7 @@ class Views<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[]
   readonly #model: Specification<Input, Output>
   readonly #prepared: PreparedPart
-  /** For each operation, whether it may change the state while its outcome is unknown. */
+  /** For each operation, whether it could change the state, judging by its request alone. */
   readonly #matters: readonly boolean[]
   /**
    * For each operation, whether it may change the state, given its recorded response. A failed compare-and-set, for
@@ -127,8 +127,8 @@ class Views<Input, Output> {
         ...operations.map((each) => ({ ...each, outcome: 'unknown' as const, output: undefined })),
       ],
       keys,
-      // Mark the unknown-outcome copies of acknowledged operations as skippable: each either took effect by its
-      // recorded return, or never.
+      // The second half of the list repeats each operation with an unknown outcome. If the original was acknowledged,
+      // mark the copy as skippable: the search may omit it, but may not place it after its recorded return.
       Uint8Array.from({ length: 2 * operations.length }, (_, place) =>
         operations[place - operations.length]?.outcome === 'ok' ? 1 : 0,
       ),
@@ -193,9 +193,9 @@ class Views<Input, Output> {
 }
 
 /**
- * Finds a small set of operations whose results contradict each other, whatever the other operations did. Each other
- * operation may or may not take effect between its call and return, and is dropped if it reported no change. Writes are
- * not dropped, because any read of their values would then look wrong.
+ * Finds a small set of operations whose results contradict each other, whatever the remaining operations did. Remaining
+ * operations that changed nothing are dropped. Remaining writes become optional instead: each takes effect between its
+ * call and return, or not at all. Dropping a write would make every read of its value look wrong.
  */
 function conflictOf<Input, Output>(
   views: Views<Input, Output>,
@@ -242,7 +242,7 @@ interface Told {
   readonly lastSteps: readonly WitnessStep[]
   readonly hidden: number
   readonly conflict: readonly WitnessOperation[]
-  /** Whether the drawing shows the whole conflict. */
+  /** Whether every operation in `conflict` fits in the timeline drawing. */
   readonly isDrawn: boolean
   readonly isIrreducible: boolean
 }

@@ -14,9 +14,9 @@ const TEXT_COLUMNS_MAX = 36
  *            0           1  2           3 4            5
  * ```
  *
- * Each bar spans from call to return, with the event numbers below. The heavy bar is the operation that
- * cannot be ordered. If that is too wide, each operation gets a row, and if it still is, the earliest ones
- * are omitted.
+ * Each bar spans from call to return, with the event numbers below. The heavy bar is the operation that cannot be
+ * ordered. If the drawing exceeds `columnsMax`, each operation gets its own row. If it is still too wide, the earliest
+ * operations are omitted.
  */
 export function drawTimeline(timeline: Timeline, columnsMax = COLUMNS_MAX): string {
   return pictureOf(timeline, columnsMax).lines.join('\n')
@@ -64,7 +64,7 @@ function drawByOperation(timeline: Timeline, columnsMax: number): Picture {
   const textColumns = Math.min(TEXT_COLUMNS_MAX, Math.max(...all.map(({ bar }) => bar.text.length)))
   const processColumns = Math.max(...all.map(({ process }) => `process ${process}`.length))
   const margin = processColumns + textColumns + 4
-  // Each bar needs two columns, and the ✗ mark of the operation that cannot be ordered needs three more.
+  // Reserve three columns for the ✗ that marks the offending operation. Each bar needs two of the remaining columns.
   const room = columnsMax - margin - 3
   const shown = all.slice(-Math.max(1, room >> 1))
   const places = [...new Set(shown.flatMap(({ bar }) => [bar.from, bar.to]))].sort(

@@ -1,9 +1,9 @@
 /**
- * Finds a minimal contradictory subset of claims: removing any one of them removes the contradiction. Adding
- * claims must never remove a contradiction (Junker 2004, with a doubling search for each needed claim).
+ * Shrinks a contradictory set of claims to a minimal one, from which no claim can be removed without losing the
+ * contradiction (Junker 2004, with an exponential search for each needed claim).
  *
- * `contradict` returns undefined if it cannot decide. That counts as false, and the result may then not be
- * minimal.
+ * `contradict` must be monotonic: adding claims never removes a contradiction. If it returns undefined (undecided),
+ * that counts as false, and the result might not be minimal.
  */
 export function irreducible<Claim>(
   needed: readonly Claim[],
@@ -18,7 +18,8 @@ export function irreducible<Claim>(
     if (answer === undefined) isIrreducible = false
     return answer === true
   }
-  // Invariant: all claims in `rest` together give a contradiction, and the first `low` of them do not.
+  // Invariant: `claims` plus all of `rest` is contradictory. Each iteration finds the shortest prefix of `rest` that
+  // completes the contradiction.
   while (!contradictWith(0)) {
     if (rest.length === 0) break
     let low = 0

@@ -5,11 +5,11 @@ export interface Witness {
   readonly summary: string
   /** A multi-line explanation of the linearizability violation. */
   readonly explanation: string
-  /** A text drawing of the conflicting operations on a timeline, at most 100 columns wide. */
+  /** A text drawing of the conflicting operations on a timeline, sized for an 80-column terminal. */
   readonly drawing: string
   /** The explanation and the drawing. */
   readonly text: string
-  /** The drawing as data. */
+  /** The conflicting operations as structured timeline data, from which `drawing` is rendered. */
   readonly timeline: Timeline
   /**
    * One valid order of the operations in the history's longest linearizable prefix, given as their call events.
@@ -22,8 +22,8 @@ export interface Witness {
   /** The first operation to return after the longest linearizable prefix of the history. No valid order includes it. */
   readonly blocked: WitnessOperation
   /**
-   * The operations, in call order, whose results contradict each other. The contradiction remains even if every other
-   * write is free either to take effect between its call and its return, or not to take effect at all.
+   * The operations whose results contradict each other, in call order. They conflict whether or not the history's other
+   * writes took effect, and wherever between its call and return each of those writes is placed.
    */
   readonly conflict: readonly WitnessOperation[]
   /**

@@ -47,8 +47,8 @@ function keepsSessionsAndReads(transactions: readonly Plain[], commits: Commits)
 }
 
 /**
- * Checks the axiom of an isolation level against one commit order: if a transaction is visible to a reader and writes
- * the key being read, it must commit before the transaction whose write the reader returned.
+ * Checks one commit order against an isolation level's axiom. If R read a key from W, every other writer of that key
+ * that is visible to R must commit before W.
  */
 function keeps(level: IsolationLevel, transactions: readonly Plain[], commits: Commits): boolean {
   for (let reader = 1; reader < transactions.length; reader++) {

@@ -2,10 +2,14 @@ import { seededRandom } from '../random-history.ts'
 import type { Sketch, SketchedOperation } from './sketch.ts'
 
 /**
- * Generates a tiny random history for testing the isolation checker. Its reads return one of: any value of the key;
- * only values of earlier transactions (because a cycle violates every isolation level); the value at the session's
- * causally consistent replica; or, most often, values from a snapshot. This mix often satisfies one isolation level and
- * violates the next stronger one. Occasionally one read violates every level.
+ * Generates a tiny random history for testing the isolation checker. Each history picks one source for its reads:
+ *
+ * - any value of the key;
+ * - values of earlier transactions only, which avoids the cycles that every isolation level rejects;
+ * - the session's causally consistent replica;
+ * - a snapshot (the most common choice).
+ *
+ * Such histories often satisfy one level and violate the next stronger one. Occasionally a read violates every level.
  */
 export function randomSketch(seed: number): Sketch {
   const random = seededRandom(seed)

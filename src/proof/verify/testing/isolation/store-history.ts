@@ -41,7 +41,8 @@ export function storeHistory(options: StoreHistoryOptions, sink: StoreHistorySin
   const below = (count: number): number => Math.floor(random() * count)
   const transactions = Math.max(1, Math.round(options.operations / operationsPerTransaction))
   const store = newStore(options, below)
-  // Operations are stored as alternating keys and values. A write's key is stored as -1 - key.
+  // Each transaction is stored as a flat array `[key, value, key, value, …]`. To distinguish writes from reads, a write
+  // stores `-1 - key` as its key.
   const bySession = Array.from({ length: sessions }, (): number[][] => [])
   let value = 1
   for (let at = 0; at < transactions; at++) {

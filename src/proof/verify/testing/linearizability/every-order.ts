@@ -3,8 +3,8 @@ import { type Model, refused } from '../../linearizability/model.ts'
 
 export interface TriedOperation<Input, Output> extends Operation<Input, Output> {
   /**
-   * True if the operation need not take effect. If it does take effect, it does so before `return`, where that is
-   * known.
+   * True if a valid order may omit the operation. If included, it must still take effect before its `return`, if it has
+   * one.
    */
   readonly isFree: boolean
 }

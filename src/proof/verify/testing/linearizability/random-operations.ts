@@ -1,11 +1,11 @@
 import type { History, Operation } from '../../history/operation.ts'
 import { seededRandom } from '../random-history.ts'
 
-/** For tests: a correct object, and a generator of calls to it. */
+/** A simulated data structure for tests, such as a register or a queue, with a generator of random calls to it. */
 export interface Simulated<State, Input, Output> {
   readonly initial: State
   randomInput(below: (count: number) => number, process: number): Input
-  /** The next state and the result of a correct object. */
+  /** Executes one call, and returns the new state and the call's result. */
   apply(state: State, input: Input): { readonly state: State; readonly output: Output }
 }
 

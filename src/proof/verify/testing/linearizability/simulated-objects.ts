@@ -11,11 +11,14 @@ import type { CasRegisterInput, RegisterInput } from '../../linearizability/mode
 import type { SetInput } from '../../linearizability/models/set.ts'
 import type { Simulated } from './random-operations.ts'
 
-/** The tests need no specific types for states or results. */
+/** A simulated data structure of any state, input and output type. */
 // biome-ignore lint/suspicious/noExplicitAny: each object has states of its own.
 type AnySimulated = Simulated<any, any, any>
 
-/** For each model, an independently written correct object, and broken ones that the checker must detect. */
+/**
+ * A test fixture for one model: a correct implementation written independently of the model, and broken implementations
+ * that the checker must detect.
+ */
 export interface SimulatedObject {
   readonly model: AnyLibraryModel
   readonly correct: AnySimulated

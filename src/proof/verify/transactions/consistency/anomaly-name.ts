@@ -14,9 +14,12 @@ export type CycleAnomaly = keyof typeof cycleAnomalies
 
 /** Maps each anomaly to the weakest consistency models that it rules out. It rules out all stronger models too. */
 const directAnomalies = {
-  /** A transaction contradicts itself: its read is not what it read or wrote before (Cerone's INT). */
+  /**
+   * A transaction's read contradicts its own earlier read or write of the same key. This violates internal consistency
+   * (Cerone's INT axiom).
+   */
   internal: ['read-atomic', 'consistent-view', 'repeatable-read'],
-  /** Two reads of a register by one transaction, neither after its own write, that found different values. */
+  /** A transaction read a register twice and got different values, although it had not written the register. */
   'non-repeatable-read': ['read-atomic', 'consistent-view', 'repeatable-read'],
   /** A read of a value whose transaction aborted. */
   G1a: ['read-committed'],
@@ -30,13 +33,14 @@ const directAnomalies = {
   'duplicate-elements': ['read-uncommitted'],
   /** Two reads of one list, neither of which is a prefix of the other. */
   'incompatible-order': ['read-committed'],
-  /** A transaction read what it wrote only later. */
+  /** A transaction read a value that it did not write until a later step. */
   'future-read': ['read-committed', 'read-atomic'],
   /** A read of a value that no transaction attempted to write. */
   'garbage-read': ['read-uncommitted'],
   /**
-   * The inferred order of one key's versions has a cycle. The order is inferred from reads and from assumptions about
-   * the keys, so unlike in the Elle checker, this anomaly does not rule out read uncommitted.
+   * The inferred order of one key's versions has a cycle. Unlike the Elle checker, we do not count this as a violation
+   * of read uncommitted: the order rests on reads and on assumptions about the keys, which that model does not
+   * guarantee.
    */
   'cyclic-versions': ['read-committed'],
 } as const satisfies Record<string, readonly ConsistencyModel[]>

@@ -48,7 +48,8 @@ const definitions = {
     implies: ['read-committed'],
     aliases: ['PL-2L'],
   },
-  // For monotonic snapshot read, monotonic atomic view and monotonic view, nothing beyond read committed is checked.
+  // Three models have no anomaly checks beyond those of read committed: monotonic snapshot read, monotonic atomic view
+  // and monotonic view.
   'monotonic-snapshot-read': {
     title: 'monotonic snapshot read',
     scope: 'transactions',
@@ -151,8 +152,8 @@ const definitions = {
   causal: {
     title: 'causal consistency',
     scope: 'session',
-    // Causal consistency does not imply PRAM (pipelined RAM). It applies all writes in one global order, in which a
-    // write that a client sees later may precede one that it saw earlier, and PRAM's per-client orders forbid that
+    // PRAM (pipelined RAM) is deliberately not listed. Causal consistency resolves conflicts by one global order of
+    // writes, so a client can see write A, then learn of a write B that is ordered before A. PRAM forbids that
     // (Bouajjani and others 2017, "On Verifying Causal Consistency", section 3).
     implies: [
       'causal-cerone',
@@ -176,8 +177,7 @@ const definitions = {
   'strong-session-parallel-snapshot-isolation': {
     title: 'strong session parallel snapshot isolation',
     scope: 'session',
-    // In this model, a write that a client sees later is never ordered before a conflicting write that it saw earlier,
-    // so the model also implies PRAM (pipelined RAM).
+    // This model implies PRAM (pipelined RAM), because a client always sees conflicting writes in their commit order.
     implies: ['parallel-snapshot-isolation', 'causal', 'strong-session-consistent-view', 'PRAM'],
   },
   'strong-session-repeatable-read': {
@@ -279,9 +279,9 @@ export function modelScope(model: ConsistencyModel): ModelScope {
 }
 
 /**
- * The consistency models that the checker can refute but not confirm directly. A history is known to satisfy one only
- * if it satisfies a stronger model. The same holds for the non-transactional models, such as linearizability, which
- * have their own checkers.
+ * The consistency models for which the checker can find violations, but cannot prove that there are none. Such a model
+ * is confirmed only if a stronger model holds. Non-transactional models such as linearizability are treated the same
+ * way, and have their own checkers.
  */
 const refutedOnly: ReadonlySet<ConsistencyModel> = new Set([
   'cursor-stability',

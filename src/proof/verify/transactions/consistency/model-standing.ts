@@ -25,7 +25,8 @@ export function modelStanding(
   examined: (model: ConsistencyModel) => boolean = () => true,
 ): ModelStanding {
   const violated = new Set<ConsistencyModel>(ruledOut)
-  // Weakest first: a model that implies a violated one is violated.
+  // Propagate violations from weaker to stronger models. One pass is enough, because `consistencyModels` is sorted
+  // weakest first.
   for (const model of consistencyModels) {
     if (impliedDirectly(model).some((weaker) => violated.has(weaker))) violated.add(model)
   }
@@ -64,7 +65,7 @@ function weakestModels(models: Iterable<ConsistencyModel>): ConsistencyModel[] {
   )
 }
 
-/** Whether a history that violates each of `ruledOut` violates `model`. */
+/** Whether `model` is violated, given that every model in `ruledOut` is violated. */
 export function isViolated(model: ConsistencyModel, ruledOut: Iterable<ConsistencyModel>): boolean {
   const weaker = impliedModels(model)
   for (const each of ruledOut) if (each === model || weaker.has(each)) return true

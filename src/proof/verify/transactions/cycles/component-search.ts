@@ -12,7 +12,7 @@ import type { Suffix } from './cycle-edge.ts'
 import { nonadjacentProduct, prefixProduct } from './products.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
-/** The number of start edges from which to look for a short cycle, once a cycle is known to exist. */
+/** The maximum number of starting edges to try when looking for a short example of a cycle that is known to exist. */
 const STARTS_MAX = 256
 
 /**
@@ -121,9 +121,11 @@ export class ComponentSearch {
   }
 
   /**
-   * Finds a shortest cycle with exactly one anti-dependency. The candidate start edges are the anti-dependencies on
-   * cycles that have no two anti-dependencies in a row. If `ranks` is undefined, only `STARTS_MAX` candidates are
-   * tried: the graph then has a cycle with no anti-dependency, which is a worse anomaly anyway.
+   * Finds a shortest cycle with exactly one anti-dependency, by searching for a path back from each candidate
+   * anti-dependency. A candidate must lie on some cycle that has no two anti-dependencies in a row.
+   *
+   * The topological `ranks` speed up the search. They are undefined if the graph has a cycle without anti-dependencies.
+   * That is a worse anomaly anyway, so only `STARTS_MAX` candidates are then tried.
    */
   #shortestSingle(
     anti: number,
@@ -215,7 +217,8 @@ type BaseName = 'fractured-read' | 'long-fork' | `G-single${'' | '-item'}` | `G-
 type FullName = Cycle['name']
 
 /**
- * Whether the string is an anomaly name. Fractured read, causality violation and long fork have no `-realtime` variant.
+ * Whether an anomaly name built from a base name and a suffix exists. Fractured read, causality violation and long fork
+ * have no `-realtime` variant.
  */
 function isNamed(name: string): name is FullName {
   return !/^(fractured-read|causality-violation|long-fork)-realtime$/.test(name)
@@ -254,8 +257,8 @@ export interface CycleOptions extends TransactionFacts {
    */
   readonly ruledOut: readonly ConsistencyModel[]
   /**
-   * The consistency model being checked. If it is a single-object model such as linearizability, only some cycles of
-   * each kind refute it, so the search examines several.
+   * The consistency model being checked. For a non-transactional model such as linearizability, a cycle's kind does not
+   * determine whether the model is violated, so the search examines several cycles of each kind.
    */
   readonly claimed: ConsistencyModel
 }

@@ -12,8 +12,8 @@ export const isRw = ({ kind }: CycleEdge): boolean => kind === 'rw' || kind === 
 export const isVisible = ({ kind }: CycleEdge): boolean => kind === 'wr' || kind === 'process'
 
 /**
- * Whether the cycle violates prefix consistency. It does if every anti-dependency directly follows an edge that makes
- * its source transaction visible to its target.
+ * Whether the cycle violates prefix consistency: every anti-dependency in it comes directly after a write-read edge or
+ * a client-order edge.
  */
 export const isPrefixCycle = (edges: readonly CycleEdge[]): boolean =>
   edges.every((edge, at) => !isRw(edge) || isVisible(edges.at(at - 1)!))

@@ -27,9 +27,9 @@ export function cycleOf(walk: readonly Step[], transactions: number, facts: Tran
       ? '-process'
       : ''
   const name = nameOf(edges, suffix)
-  // A transaction with an unknown outcome counts as committed if its write was read. That is not certain in models that
-  // allow dirty reads, where the transaction could have aborted. So a write cycle (G0) through such a transaction rules
-  // out only the models that forbid G1c (circular information flow).
+  // A write cycle (G0) requires all its transactions to have committed. We infer that a transaction with an unknown
+  // outcome committed because its write was read, but that inference fails if dirty reads are allowed. A G0 cycle
+  // through such a transaction therefore counts only as G1c, which read uncommitted allows.
   const isCertain = !name.startsWith('G0') || !edges.some(({ from }) => facts.isUnknown(from))
   const rulesOut = new Set(modelsRuledOutBy(isCertain ? name : `G1c${suffix}`))
   for (const model of furtherRuledOut(edges, suffix, facts)) rulesOut.add(model)

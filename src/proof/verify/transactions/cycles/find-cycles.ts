@@ -69,8 +69,8 @@ class Found {
   }
 
   /**
-   * Whether another cycle of this kind could still refute the model being checked, if that is a single-object model
-   * such as linearizability.
+   * Whether to keep looking for cycles of this kind because another one could refute the model being checked. This
+   * applies only to non-transactional models such as linearizability.
    */
   #mayTell(name: CycleAnomaly): boolean {
     if (!isOfSteps(this.#claimed) || this.#violated.has(this.#claimed)) return false

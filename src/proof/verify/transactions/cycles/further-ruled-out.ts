@@ -10,9 +10,9 @@ import { type CycleEdge, isPrefixCycle, isRw } from './cycle-edge.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
 /**
- * Returns the consistency models that a cycle rules out in addition to those that its anomaly name implies. Most follow
- * from its edge kinds. A single-object model is ruled out only if the read and the write that it missed are on the same
- * key; otherwise only transactional atomicity was violated.
+ * Returns the consistency models that this particular cycle violates, beyond those that every cycle with its anomaly
+ * name violates. Most are derived from its edge kinds. For a single-object model such as linearizability, keys also
+ * matter: seeing a write to one key and missing a write to another violates only transactional atomicity.
  */
 export function furtherRuledOut(
   edges: readonly CycleEdge[],
@@ -34,7 +34,10 @@ export function furtherRuledOut(
   return models
 }
 
-/** Returns the consistency models ruled out when a transaction B overwrites a write of A, yet misses a write of A. */
+/**
+ * Returns the consistency models that are violated if transaction B overwrites a value written by A, although one of
+ * B's reads did not see A's write.
+ */
 function updatesRuledOut(
   edges: readonly CycleEdge[],
   { reasonFor }: TransactionFacts,
@@ -48,8 +51,9 @@ function updatesRuledOut(
 }
 
 /**
- * Returns the single-object consistency models that a cycle rules out: either its only dependency contradicts client
- * order or real-time order, or a later read misses a value that an earlier one saw.
+ * Returns the single-object consistency models, such as linearizability, that a cycle violates. The main cases are a
+ * single data dependency that contradicts client or real-time order, and a later read that misses a value that an
+ * earlier read saw.
  */
 function objectsRuledOut(edges: readonly CycleEdge[], facts: TransactionFacts): readonly ConsistencyModel[] {
   const isOfClient = edges.every(({ kind }) => kind !== 'realtime')
@@ -115,8 +119,8 @@ function missedAgain(
 }
 
 /**
- * Whether a read or write involves the key and the `after` value of a dependency's evidence (`Reason`), either as its
- * whole value or as a list element.
+ * Whether the operation reads or writes the value `after` under the given key, either as its whole value or as a list
+ * element.
  */
 function shows({ key, value }: MicroOperation, { key: ofKey, after }: Reason): boolean {
   if (value === undefined || !equalValues(key, ofKey)) return false
@@ -126,8 +130,8 @@ function shows({ key, value }: MicroOperation, { key: ofKey, after }: Reason): b
 }
 
 /**
- * Whether the walk shows a client missing its own write: one anti-dependency, and otherwise only process order. This holds
- * even if those transactions also read from each other.
+ * Whether a closed walk in the dependency graph violates read-your-writes: it has one anti-dependency, and all its
+ * other edges are client order. Those edges count even if they are also data dependencies.
  */
 export function missesOwnWrite(walk: readonly Step[]): boolean {
   const others = walk.filter(({ kinds }) => (kinds & (PROCESS | PASS)) === 0)

@@ -2,16 +2,18 @@ import { ANY_RW, PASS, PROCESS, REAL_TIME, WR, WW } from '../graph/edge-kind.ts'
 import { type Graph, GraphBuilder } from '../graph/graph.ts'
 
 /**
- * Product graphs, which have two copies of each node; the second copy records how the node was reached. A cycle in a product
- * graph corresponds to a cycle of a specific class in the original, so finding components detects that class in linear time.
+ * Product graphs reduce the search for a specific class of cycle to a search for any cycle, which takes linear time. A
+ * product graph has two copies of each original node, and the kind of an edge decides which copy it leads to.
  */
 
 /**
- * Builds the product graph for cycles whose anti-dependencies are not adjacent. The second copy of a node is reached by an
- * anti-dependency, and no anti-dependency leaves it. Snapshot isolation forbids exactly these cycles (Cerone and Gotsman,
- * "Analysing Snapshot Isolation", PODC 2016). Reason: a transaction takes its snapshot at time s and commits at c > s. An
- * `rw` edge means that the source's s precedes the target's c, and any other edge that the source's c precedes the target's
- * s. So any other edge, alone or followed by `rw`, orders two commit times, and a cycle of them is impossible.
+ * Builds a graph whose cycles are those of `graph` with no two anti-dependencies (`rw` edges) in a row. Each node has a
+ * second copy, which `rw` edges lead to and never leave from.
+ *
+ * Snapshot isolation forbids exactly these cycles (Cerone and Gotsman, "Analysing Snapshot Isolation", PODC 2016). A
+ * non-`rw` edge A → B means that A committed before B's snapshot, and so before B's commit. An `rw` edge B → C means
+ * that B's snapshot preceded C's commit, so A also committed before C. Commit times would therefore increase all the
+ * way around the cycle, which is impossible.
  */
 export function nonadjacentProduct(graph: Graph): Graph {
   return product(graph, (add, from, to, kinds, half) => {
@@ -22,10 +24,12 @@ export function nonadjacentProduct(graph: Graph): Graph {
 }
 
 /**
- * Builds the product graph for cycles in which each anti-dependency directly follows a read dependency or an order edge,
- * which lead to the second copy of a node. Prefix consistency forbids exactly these cycles. The argument is that of
- * `nonadjacentProduct`, except that `ww` only orders two commit times, because write conflicts do not abort a transaction.
- * Tests compare both products with an exhaustive search.
+ * Builds a graph whose cycles are those of `graph` in which each anti-dependency directly follows a write-read edge or
+ * an ordering edge. Edges of those two kinds lead to a second copy of their target node.
+ *
+ * Prefix consistency forbids exactly these cycles. Unlike snapshot isolation (`nonadjacentProduct`), it allows
+ * concurrent writes to a key, so a `ww` edge orders two commits but says nothing about a snapshot. Tests compare both
+ * constructions with an exhaustive search.
  */
 export function prefixProduct(graph: Graph): Graph {
   return product(graph, (add, from, to, kinds, half) => {

@@ -18,7 +18,7 @@ export interface DecideOptions {
   /** The models that are already known to be violated. */
   readonly ruledOut: readonly ConsistencyModel[]
   readonly initial: HistoryValue
-  /** Whether the initial value comes before all others. */
+  /** Whether to assume that each key's initial value precedes every value written to that key. */
   readonly initialState: boolean
   /** Whether the events are in real-time order. */
   readonly hasTime: boolean
@@ -144,7 +144,7 @@ class Decision {
     const [{ explanation, drawing, events }] = result.anomalies as [IsolationResult['anomalies'][0]]
     const { anomaly } = registerLevels.get(model)!
     this.#ruledOut.push(model)
-    // A cycle that a weaker model also forbids is reported once, for that model.
+    // If the same cycle refutes several models, report it once, under the weakest of them.
     const isSame = (other: Refutation): boolean => drawing !== undefined && other.drawing === drawing
     const models = [model, ...this.#refutations.filter(isSame).flatMap((other) => other.models)]
     this.#refutations = [
@@ -211,8 +211,8 @@ class Decision {
   }
 
   #historyFor(level: IsolationLevel, kept: KeptOrder): IsolationHistory {
-    // Under read atomic, visibility is not transitive: a reader need not see the transactions that its writer read
-    // from.
+    // Grouping a reader into its writer's session would make all earlier transactions of that session visible to the
+    // reader. Read atomic does not require such transitive visibility, so do not group them at that level.
     const joinsReaders = level !== 'read-atomic'
     const name = `${kept} ${joinsReaders}` satisfies `${KeptOrder} ${boolean}`
     let history = this.#histories.get(name)
@@ -229,8 +229,9 @@ class Decision {
 }
 
 /**
- * Whether the isolation level defines what a transaction sees only by session order and by its reads. For such levels,
- * real-time order across sessions constrains the commit order, but makes no write visible.
+ * Whether the isolation level derives visibility only from session order and reads. At such a level, a transaction need
+ * not see another session's write even if that write finished earlier in real time. Real time constrains only the
+ * commit order.
  */
 const isOfSessions = (level: IsolationLevel): boolean => level === 'read-atomic' || level === 'causal'
 
@@ -247,8 +248,8 @@ const singles: Readonly<Partial<Record<CycleAnomaly, CycleAnomaly>>> = {
 const withOneMissed = (anomaly: CycleAnomaly): CycleAnomaly => singles[anomaly] ?? anomaly
 
 /**
- * Removes a transaction's reads of the initial value. If that value can be written again, such a read does not identify
- * its writer.
+ * Removes a transaction's reads of the initial value. Used when transactions can write that same value, which makes the
+ * source of such a read ambiguous.
  */
 const withoutInitial =
   (initial: HistoryValue) =>

@@ -3,7 +3,10 @@ import type { IsolationLevel } from '../../isolation/isolation-level.ts'
 import type { CycleAnomaly } from '../consistency/anomaly-name.ts'
 import type { ConsistencyModel } from '../consistency/consistency-model.ts'
 
-/** Describes how a model is decided for registers, and which anomaly a violation is reported as. */
+/**
+ * How to check a register history against one consistency model: the isolation level to test, the order to respect, and
+ * the anomaly name to report on failure.
+ */
 export interface RegisterLevel {
   readonly level: IsolationLevel
   readonly kept: KeptOrder
@@ -45,8 +48,8 @@ export const registerLevels: ReadonlyMap<ConsistencyModel, RegisterLevel> = new 
 ])
 
 /**
- * The consistency models that need no search for a register history. They require only that some version order exists,
- * so the reads-from dependencies and the client or real-time order determine whether they hold.
+ * The consistency models that can be decided for a register history without searching for a commit order. The
+ * reads-from dependencies, plus client or real-time order, are enough to tell whether they hold.
  */
 export const decidedByReads: ReadonlySet<ConsistencyModel> = new Set([
   'read-uncommitted',

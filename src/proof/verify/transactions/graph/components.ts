@@ -10,7 +10,10 @@ export function findComponents(graph: Graph, allowed: number, effort: Effort): I
   const { nodes, offsets, targets, kinds } = graph
   if (!effort.spend(nodes + targets.length)) return undefined
   const components: Int32Array[] = []
-  /** Each node's visit number: 0 until it is visited, and higher than any visit number once its component is complete. */
+  /**
+   * Each node's depth-first visit number. It is 0 before the visit, and is set to `done` once the node's component is
+   * complete.
+   */
   const order = new Int32Array(nodes)
   const low = new Int32Array(nodes)
   const next = new Int32Array(nodes)

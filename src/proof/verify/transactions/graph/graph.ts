@@ -77,8 +77,8 @@ export class GraphBuilder {
 /** Merges parallel edges. This works in place, because rows only get shorter. */
 function mergeParallel({ nodes, offsets, targets, kinds }: Graph): Graph {
   /**
-   * For each target node, the index of the last edge written to it. An index below `row` belongs to an earlier source
-   * node, so the array never has to be cleared.
+   * For each target node, the index of the last merged edge that points to it. The array is never cleared between
+   * source nodes, because stale entries are recognizable: they are less than `row`, the current source's first edge.
    */
   const placeOf = new Int32Array(nodes).fill(-1)
   let write = 0

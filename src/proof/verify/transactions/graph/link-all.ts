@@ -8,9 +8,11 @@ import type { GraphBuilder } from './graph.ts'
 const DIRECT_EDGES_MAX = 1024
 
 /**
- * Adds an edge from each of `sources` to each of `targets`, except from a node to itself. For large sets, the edges go
- * through auxiliary nodes to keep the space linear: one chain of them reaches each suffix of the targets, and another
- * each prefix. A source that is also a target links to the prefix before it and the suffix after it.
+ * Adds an edge from each of `sources` to each of `targets`, except from a node to itself.
+ *
+ * For large sets, two chains of auxiliary nodes keep the number of edges linear. Each node of one chain reaches a
+ * prefix of `targets`, and each node of the other reaches a suffix. A source that is also a target skips itself by
+ * linking to the prefix before it and the suffix after it.
  */
 export function linkAll(
   graph: GraphBuilder,

@@ -19,9 +19,11 @@ export function addProcessOrder(graph: GraphBuilder, transactions: readonly Tran
 }
 
 /**
- * Adds real-time order in linear space, where all pairs would be quadratic. An auxiliary barrier node
- * precedes each call that follows new returns. Returned transactions lead to the barrier, each barrier leads
- * to the next, and the last barrier before a call leads to that call.
+ * Adds real-time order to the graph: there is a path from A to B if A returned before B was called.
+ *
+ * Direct edges would take quadratic space, so the paths go through a chain of auxiliary barrier nodes that represent
+ * points in time. Each transaction has an edge from the last barrier before its call, and an edge to the first barrier
+ * after its return.
  */
 export function addRealTimeOrder(graph: GraphBuilder, transactions: readonly Transaction[]): void {
   const calls = transactions.filter(({ outcome }) => outcome !== 'failed')

@@ -2,7 +2,7 @@ import type { Effort } from '../effort.ts'
 import { PASS } from './edge-kind.ts'
 import type { Graph } from './graph.ts'
 
-/** One edge of a path, with the edge kinds that allowed the path to use it. */
+/** One edge of a path. `kinds` holds those of the edge's dependency kinds that the search was allowed to follow. */
 export interface Step {
   readonly from: number
   readonly to: number
@@ -47,8 +47,8 @@ export class PathFinder {
     seen[from] = search
     let level = [from]
     for (let length = 0; level.length > 0 && length <= lengthMax; length++) {
-      // The current level of the breadth-first search grows during the loop: edges out of an auxiliary node have length
-      // 0, so their targets join this level, even if a regular edge also leads to them.
+      // Follow the zero-length edges (`PASS`) first. Their targets are at the same distance from the start, so they are
+      // appended to `level` during the loop, before a regular edge can put them in the next level.
       for (let at = 0; at < level.length; at++) {
         const node = level[at]!
         const end = offsets[node + 1]!

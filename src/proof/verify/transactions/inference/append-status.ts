@@ -14,8 +14,8 @@ export function lastLive(observed: ListObservations, order: KeyOrder): number {
 }
 
 /**
- * Whether a read that saw the first `version` elements of a list missed the append at position `place`, which therefore
- * comes after the read. `place` is -1 for an append that no read saw.
+ * Whether an append must come after a read because the read did not see it. `version` is the length of the list that
+ * was read. `place` is the append's position in the list, or -1 if no read saw it.
  */
 export function isMissed(place: number, version: number, { isWhole }: KeyOrder): boolean {
   return version >= 0 && (place < 0 ? isWhole : place >= version)

@@ -3,12 +3,12 @@ import type { Graph } from '../graph/graph.ts'
 import type { RegisterObservations } from './observe-registers.ts'
 import { FOLLOWS_READ, hasHappened, LINEARIZABLE, leaves, SEQUENTIAL } from './version-order.ts'
 
-/** The evidence and the assumption that order one version before another. */
+/** Why one version of a key must precede another: two accesses to the key, and the assumption that orders them. */
 export interface VersionWitness {
   readonly assumption: 'writes-follow-reads' | 'sequential' | 'linearizable'
   /**
-   * The indexes in `touches` (one entry per transaction and key) of the accesses that saw or wrote the earlier and the
-   * later version.
+   * The access that read or wrote the earlier version, as an index into `touches` (one entry per transaction and key).
+   * `later` is the same for the later version.
    */
   readonly earlier: number
   readonly later: number
@@ -134,8 +134,8 @@ function byOneClient(
 ): VersionWitness | undefined {
   const { touches, transactions } = observed
   /**
-   * Each process's latest committed access to the key, if the key had the version `before` at the end of that
-   * transaction.
+   * Maps each process to its latest committed access to the key. It has an entry only while the last version that the
+   * process read or wrote is `before`.
    */
   const last = new Map<number | string, number>()
   const key = observed.versions.key[before]!
@@ -153,8 +153,8 @@ function byOneClient(
 }
 
 /**
- * Finds real-time evidence that version `before` precedes version `after`. It compares the first transaction to return
- * with `before` against the last transaction to be called that read or wrote `after`.
+ * Finds real-time evidence that version `before` precedes version `after`: a transaction that ended with the key at
+ * `before` returned before the call of a transaction that read or wrote `after`.
  */
 function inRealTime(
   observed: RegisterObservations,

@@ -5,8 +5,8 @@ import type { Findings } from './findings.ts'
 
 export interface SupposedOrder {
   /**
-   * Whether to assume that each key's versions were written in the order in which their transactions returned, to test
-   * if that order explains the history (default false).
+   * If true, guess that each key's versions were written in the order in which their transactions returned. The checker
+   * uses this to test whether that order explains the history (default false).
    */
   readonly supposesReturnOrder?: boolean
 }

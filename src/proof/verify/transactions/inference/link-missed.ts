@@ -4,18 +4,18 @@ import { isLive } from './append-status.ts'
 import type { ListObservations } from './observe-lists.ts'
 
 /**
- * The maximum number of direct edges for a read whose transaction later appends to the same key. These edges lead to
- * the appends that lie between the read and that transaction's own append.
+ * Limits the edges added for a transaction that reads a list and later appends to it. Such a transaction gets one edge
+ * to each other append between its read and its own append, up to this many.
  */
 const DIRECT_EDGES_MAX = 256
 
 /**
- * Adds anti-dependency edges from each reader to all appends that it missed, and not only the first. If one of the
- * later appends is visible to the reader, through a read or its client's order, only a direct edge shows that: the path
- * through the appends in between would look like a weaker anomaly.
+ * Adds an anti-dependency edge from each reader to every append that it did not see, instead of only to the first.
+ * Without the direct edge, a cycle would have to pass through the appends in between, and could be classified as a less
+ * severe anomaly than it is.
  *
- * Only transactions on a cycle (`isMember`) are linked. For each key, a chain of auxiliary nodes leads to each suffix
- * of the appends, which keeps the graph's size linear.
+ * Only transactions on a cycle (`isMember`) are linked. To keep the graph's size linear, each key has a chain of
+ * auxiliary nodes, each of which reaches all appends from one position on.
  */
 export function linkMissed(graph: GraphBuilder, observed: ListObservations, isMember: Uint8Array): void {
   const { reads, appends, keys } = observed

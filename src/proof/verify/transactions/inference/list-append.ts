@@ -178,8 +178,8 @@ function linkUnread(
 ): void {
   const { appends, keys } = observed
   for (const [key, order] of keys.entries()) {
-    // An append that no read saw is known to follow all appends that were read only if all reads of the key agree on
-    // one order.
+    // Unread appends must come after all appends that were read. That holds only if all reads of the key agree on one
+    // order (`isWhole`), so skip other keys.
     if (!order.isWhole || unread[key]!.length === 0) continue
     const last = lastLive(observed, order)
     if (last >= 0) linkAll(graph, [appends.transaction[last]!], unread[key]!, WW)
@@ -279,8 +279,8 @@ function addIntermediate(
 }
 
 /**
- * Examines each read that the same transaction follows with an append to that key. Reports lost updates, and reads that
- * contain the transaction's own later append.
+ * Checks transactions that read a list and then append to it. Reports lost updates, and reads that already contain the
+ * transaction's own later append.
  */
 function findUpdates({ reads, appends, keys, updates, findings, transactions }: ListObservations): void {
   /** For each key and version, the first committed transaction that read and replaced it. */

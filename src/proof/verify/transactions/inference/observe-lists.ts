@@ -20,8 +20,8 @@ export interface KeyOrder {
   /** The longest read of this key that ended with elements that the reading transaction had appended itself. */
   ownRead: OwnRead | undefined
   /**
-   * Whether every read of the key is consistent with `elements`. If so, appends that are not in `elements` come after
-   * them.
+   * Whether every read of the key is consistent with `elements`. If so, any append that is missing from `elements`
+   * happened after the last element was appended.
    */
   isWhole: boolean
   /** The index of the append that wrote each element; -1 if no transaction appended it. */
@@ -38,8 +38,8 @@ interface OwnRead {
 }
 
 /**
- * The reads that depend on other transactions: each transaction's first read of a key, unless it contradicts
- * itself. Stored as parallel arrays, because there are very many.
+ * The reads from which dependencies are inferred: each transaction's first read of each key, unless that read
+ * contradicts the transaction's own appends. They are stored as parallel arrays to save memory.
  */
 export interface Reads {
   readonly transaction: number[]
@@ -68,7 +68,7 @@ export interface Appends {
   readonly transaction: number[]
   readonly key: number[]
   readonly element: HistoryValue[]
-  /** Whether the transaction appended to the key again afterwards. */
+  /** For each append, whether the same transaction later appended to the same key again. */
   readonly isIntermediate: boolean[]
   /** The index of the same transaction's previous append to the key; -1 if there is none. */
   readonly previous: number[]
@@ -121,8 +121,8 @@ class ListObserver {
   }
   readonly #updates: number[] = []
 
-  // What the transaction being processed has seen of each key, by key number. An entry is stale if `#since` holds
-  // another transaction's index for that key.
+  // The following arrays, indexed by key, hold what the current transaction has read and appended. They are reused
+  // across transactions, so a key's entries are valid only if `#since[key]` is the current transaction's index.
   readonly #since: number[] = []
   readonly #known: (readonly HistoryValue[] | undefined)[] = []
   readonly #ownFrom: number[] = []
@@ -270,8 +270,8 @@ class ListObserver {
 
   #placeAppends(order: KeyOrder): void {
     const { ownRead } = order
-    // A read that ends with the reader's own appends extends the key's known order, if the longest other read is a
-    // prefix of it.
+    // `ownRead` is a read that ends with the reader's own appends. If it extends the longest list known so far, use it
+    // as the key's order.
     if (
       ownRead !== undefined &&
       ownRead.list.length > order.elements.length &&
@@ -315,8 +315,8 @@ class ListObserver {
   }
 
   /**
-   * Reports an append that was read without the same transaction's previous append. A transaction's appends to a key stay in
-   * order, whatever its outcome.
+   * Reports an anomaly if a read shows a transaction's append without that transaction's previous append to the key.
+   * Even an aborted transaction's appends must appear in order.
    */
   #requirePrevious({ elements, key, reader }: KeyOrder, append: number): void {
     const { place, element, previous, transaction } = this.#appends
@@ -345,8 +345,8 @@ class ListObserver {
       reads.version[read] = -1
       const hadDuplicates = !order.isWhole && isBeginning(order.elements, list)
       order.isWhole = false
-      // The longest read was cut off at its first duplicate element. A read that continues past that point shows the
-      // same duplicate, which is already reported.
+      // Do not report this read if it mismatches only because `order.elements` was truncated at a duplicate element.
+      // That duplicate is already reported.
       if (!hadDuplicates) this.#addIncompatible(order, reads.transaction[read]!, list)
     }
     return true

@@ -55,7 +55,8 @@ export function inferRegisters(
   for (let touch = 0; touch < touches.key.length; touch++) {
     for (const read of readsOf(observed, touch)) linkRead(graph, observed, touches.transaction[touch]!, read)
   }
-  // A read after the transaction's own write still depends on the writer of the value that it returned.
+  // Also link reads that contradict the reader's own earlier steps. They still depend on the writer of the value that
+  // they returned.
   const { oddReads } = observed
   for (const [at, read] of oddReads.version.entries()) {
     linkRead(graph, observed, oddReads.transaction[at]!, read)
@@ -148,7 +149,7 @@ function linkVersions(graph: GraphBuilder, order: VersionOrder): void {
   }
 }
 
-/** A transaction that read a key's initial state precedes all writers of that key. */
+/** Adds an anti-dependency edge from each reader of a key's initial value to every writer of that key. */
 function linkInitial(
   graph: GraphBuilder,
   observed: RegisterObservations,
@@ -169,9 +170,11 @@ function linkInitial(
 }
 
 /**
- * Returns the transactions that wrote the versions directly after this one, skipping versions that were aborted or
- * never written. Writers that are known to be later only because they read this version are listed in `followsRead`:
- * their read dependency is more informative than a write dependency.
+ * Returns the writers of the versions that directly follow `version`, skipping versions that were aborted or never
+ * written.
+ *
+ * A writer goes in `followsRead`, not `known`, if the only evidence for its position is that it read the earlier
+ * version. Its read dependency explains the order better than a write dependency would.
  */
 function nextLive(
   { graph, observed }: VersionOrder,

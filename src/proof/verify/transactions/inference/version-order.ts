@@ -8,8 +8,8 @@ export const SEQUENTIAL = 2
 export const LINEARIZABLE = 4
 
 /**
- * Orders a transaction's write after the version that it read. This assumes nothing beyond read committed,
- * because the opposite order would itself be a G1c cycle.
+ * Adds an edge from the version that a transaction read to the version that it then wrote. Read committed already
+ * implies this order, because the opposite order would create a cycle of write and read dependencies (G1c).
  */
 export function addWritesFollowReads(graph: GraphBuilder, { touches }: RegisterObservations): void {
   for (let touch = 0; touch < touches.key.length; touch++) {
