@@ -4,8 +4,8 @@ import type { Version } from './version.ts'
 /** The argument of `KeyValueStore.claim`. */
 export interface ClaimRequest {
   /**
-   * Conditions on the versions of other keys. If one fails, no row is moved. At most `limits.claimComparisonsMax` are
-   * allowed.
+   * Version conditions on keys other than the claimed rows, at most `limits.claimComparisonsMax`. If a condition fails,
+   * no row is moved.
    */
   readonly comparisons?: readonly Comparison[]
   /**
@@ -15,11 +15,14 @@ export interface ClaimRequest {
   readonly selections: readonly Selection[]
   /** Written in front of the value of each moved row, to identify its owner. At most `limits.claimLabelBytesMax` bytes. */
   readonly label: Uint8Array
-  /** A row is left in place if its value contains these bytes before its first newline. */
+  /** The claim skips any row whose value contains these bytes in its first line. */
   readonly skipMarker?: Uint8Array | undefined
 }
 
-/** Selects the first `limit` rows of its sources: those of the first source in key order, then those of the second, and so on. */
+/**
+ * One set of rows for a claim to move. Up to `limit` rows are taken from `sources`, one source after another, each in
+ * key order.
+ */
 export interface Selection {
   readonly sources: readonly ClaimSource[]
   /** The maximum number of rows, at least 1. The limits of one request add up to at most `limits.claimRowsMax`. */
@@ -30,14 +33,14 @@ export interface Selection {
  * A key range that a claim takes rows from: the rows with the key `prefix + suffix`, where `from` <= suffix < `to`.
  * Each selected row moves to `into + suffix`, replaces any row with that key, and loses its lease or time to live.
  *
- * The sources of a request must not overlap. Any two different `prefix` or `into` values must not begin with one
- * another, no `into` may equal a `prefix`, and sources have the same `into` only if they have the same `prefix`. So a
- * request writes no key twice.
+ * Four rules ensure that a request writes no key twice. Its source ranges must not overlap. No `prefix` or `into` may
+ * be the start of a longer `prefix` or `into`. No `into` may equal a `prefix`. Two sources may share an `into` only if
+ * they also share their `prefix`.
  */
 export interface ClaimSource {
   readonly prefix: Uint8Array
   readonly from: Uint8Array
-  /** The exclusive upper bound of the key suffix. By default, all keys with the prefix from `from` on are included. */
+  /** The exclusive upper bound of the key suffix. By default the suffix has no upper bound. */
   readonly to?: Uint8Array | undefined
   readonly into: Uint8Array
 }

@@ -23,9 +23,9 @@ export interface Guarantees {
   /** Whether a keyspace can be split into partitions with separate leaders (default false). */
   readonly partitions?: boolean
   /**
-   * Whether the engine marks rows that are written without updating their secondary indexes, so that they get reindexed
-   * (default false). This applies to a keyspace while the row `+index\0KEYSPACE\0defs` exists. The mark is written in
-   * the same commit as the row, whichever client sent it. Rows that expire are not marked.
+   * Whether the engine marks a row for reindexing when a client writes the row without updating its secondary indexes
+   * (default false). This applies to keyspaces that have index definitions (the row `+index\0KEYSPACE\0defs`). The mark
+   * is written in the same commit as the row, whichever client sent the commit. The expiry of a row leaves no mark.
    */
   readonly changeTracking?: boolean
 }

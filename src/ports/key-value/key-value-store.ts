@@ -52,9 +52,10 @@ export interface KeyValueStore extends AsyncDisposable {
   getMany?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 
   /**
-   * Performance hint: returns true if reads and commits of this key are cheaper when batched with unrelated ones into
-   * one call, and the batched requests cannot block each other. `transact` and `lock` then batch the requests that
-   * start at the same time. A store that omits this method is treated as returning false.
+   * Performance hint: returns whether requests for this key should be batched with unrelated requests. A store returns
+   * true if one batched call is cheaper than separate calls, and the requests in a batch cannot block each other.
+   * `transact` and `lock` then batch the reads and commits that start at the same time. Omitting this method is the
+   * same as returning false.
    */
   prefersSharedCalls?(key: Uint8Array): boolean
 
@@ -130,10 +131,13 @@ export interface KeyValueStore extends AsyncDisposable {
    * ```
    *
    * Guarantee: atomic and linearizable, like `commit`; watches report a delete and a put for each row. The request is
-   * applied at most once. If its response is lost, it may throw with the outcome `unknown`, and the caller finds the rows
-   * by their label. It stops once the moved values have `limits.claimBytesMax` bytes, and skips a row whose new key or
-   * value would exceed the limits. A store may omit this method; the blocks then use `range` and `commit`.
-   * A row that another client writes while the call is in flight may be left for the next claim.
+   * applied at most once. If the response is lost, the call may throw with the outcome `unknown`; the caller can then
+   * find the moved rows by their label.
+   *
+   * A claim stops once the moved values total `limits.claimBytesMax` bytes, and skips a row whose new key or value
+   * would exceed the limits. A row that another client writes during the call may be left for the next claim.
+   *
+   * If a store omits this method, Dure emulates it with `range` and `commit`.
    */
   claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
 
@@ -196,13 +200,16 @@ export interface ReadOptions extends SessionOptions {
   /** Consistency level of this read (default `strong`). */
   readonly consistency?: ReadLevel | undefined
   /**
-   * Read quorum: the number of replicas that must respond to this `get` in a leaderless keyspace. A keyspace with a
-   * leader reads from the leader.
+   * Read quorum: the number of replicas that must respond to this `get`. It applies only to leaderless keyspaces; other
+   * keyspaces read from their leader.
    */
   readonly read?: number | undefined
 }
 
-/** Options that make a write conditional (`ifVersion`, `replaces`) may be omitted, but must not be `undefined`. */
+/**
+ * Options of a write. To write unconditionally, omit `ifVersion` and `replaces`; passing `undefined` for either is an
+ * error.
+ */
 export interface WriteOptions extends SessionOptions {
   /** Applies the write only if the key has this version (compare-and-set). See `put`. */
   readonly ifVersion?: Version
@@ -219,9 +226,9 @@ export interface WriteOptions extends SessionOptions {
    */
   readonly acknowledge?: number | undefined
   /**
-   * For a keyspace that keeps concurrently written values as siblings: the entry that `get` returned for this key. The
-   * write replaces the values in that entry, and any other values remain as siblings. By default the write replaces all
-   * values that the node knows of.
+   * Resolves siblings (concurrently written values) in a keyspace that keeps them. Pass the result of a `get` of this
+   * key: the write replaces the values which that read returned, and any others remain as siblings. By default the
+   * write replaces all values that the node knows of.
    */
   readonly replaces?: { readonly context?: string }
 }
@@ -280,8 +287,8 @@ export type Stored =
       /** All values of the key, if concurrent writes left more than one. `value` is one of them. */
       readonly siblings?: readonly Uint8Array[]
       /**
-       * In a keyspace that keeps concurrently written values as siblings, identifies the values that this read
-       * returned. A write uses it through the option `replaces`, to replace exactly those values.
+       * The causal context, which identifies the values that this read returned. It is set in keyspaces that keep
+       * concurrent writes as siblings. Pass this result as a write's `replaces` option to replace exactly those values.
        */
       readonly context?: string
     }
@@ -311,7 +318,7 @@ export interface Deleted {
 
 export interface Transaction {
   readonly comparisons?: readonly Comparison[]
-  /** Range comparisons. Together they may contain at most `limits.comparedRowsMax` rows. */
+  /** Conditions that key ranges are unchanged. Together they may list at most `limits.comparedRowsMax` rows. */
   readonly ranges?: readonly RangeComparison[]
   readonly operations: readonly Operation[]
   readonly idempotencyKey?: string | undefined

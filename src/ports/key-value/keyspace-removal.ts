@@ -4,11 +4,14 @@ import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 export interface KeyspaceRemovalRequest {
   readonly keyspace: string
   /**
-   * `check` only asks for the status. `delete` starts to delete a keyspace that was created with settings, and `clear`
-   * starts to empty a leaderless one. The nodes then finish the work without the caller.
+   * `check` only returns the status. `delete` starts deleting a keyspace that has its own replication settings. `clear`
+   * starts emptying a leaderless keyspace. Once a removal has started, the nodes finish it in the background.
    */
   readonly action: 'check' | 'clear' | 'delete'
-  /** For `clear` and `delete`: the version of the keyspace's settings. Nothing starts if they have changed. */
+  /**
+   * For `clear` and `delete`: the expected version of the keyspace's settings row. If the row has another version, the
+   * removal does not start.
+   */
   readonly version?: number
 }
 
@@ -18,7 +21,7 @@ export interface KeyspaceRemovalStatus {
   readonly isStarted: boolean
   /** Whether the keyspace is replicated to another cluster. */
   readonly isLinked: boolean
-  /** The members that did not respond. No removal starts while there are any. */
+  /** The IDs of the cluster members that did not respond. A removal starts only if all members respond. */
   readonly unreachable: readonly number[]
 }
 
@@ -62,8 +65,8 @@ export function decodeRemoval(bytes: Uint8Array): RemovalRecord | undefined {
       ? found
       : undefined
   } catch {
-    // Treat a malformed row as no record. An administrator can write arbitrary bytes to it, which must not stop the
-    // nodes.
+    // Treat a malformed row as absent. An administrator can write arbitrary bytes to this key, and that must not crash
+    // the nodes.
     return undefined
   }
 }

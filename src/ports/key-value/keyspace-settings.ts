@@ -82,9 +82,9 @@ function refuse(found: string, advice: string): never {
 }
 
 /**
- * Whether fallback nodes stand in for unreachable replicas (sloppy quorum). This is off for last-write-wins keyspaces
- * with overlapping quorums: reads there must see the newest write, but a sloppy quorum could accept a conflicting write
- * on the other side of a network partition, and only one of the two would survive.
+ * Whether fallback nodes stand in for unreachable replicas (sloppy quorum). Last-write-wins keyspaces with R + W > N
+ * never use fallbacks, because their reads must see the newest write. With fallbacks, both sides of a network partition
+ * could accept a write to the same key, and one of those writes would be lost.
  */
 export const usesSloppyQuorum = (settings: KeyspaceSettings): boolean =>
   settings.conflicts !== 'newest' || !quorumsOverlap(settings)
@@ -93,7 +93,8 @@ export const usesSloppyQuorum = (settings: KeyspaceSettings): boolean =>
 export const quorumsOverlap = ({ copies, write, read }: KeyspaceSettings): boolean => read + write > copies
 
 /**
- * Whether every read and write quorum overlaps every earlier one, so that no reader sees an effect without its cause.
+ * Whether the settings give causal consistency. That requires last-write-wins conflict resolution, and majority read
+ * and write quorums, so that any two quorums overlap.
  */
 export const isCausal = ({ copies, write, read, conflicts }: KeyspaceSettings): boolean =>
   conflicts === 'newest' && 2 * Math.min(write, read) > copies

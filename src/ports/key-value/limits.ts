@@ -9,9 +9,12 @@ export const limits = {
   valueBytesMax: 1 << 20,
   /** Maximum nesting depth of arrays and objects in a JSON value. */
   valueDepthMax: JSON_DEPTH_MAX,
-  /** Maximum number of operations, of comparisons and of ranges in one commit, and of keys in one `getMany`. */
+  /**
+   * Maximum number of operations in one commit. The same limit applies separately to a commit's comparisons, to its
+   * ranges, and to the keys of one `getMany`.
+   */
   commitOperationsMax: 128,
-  /** Maximum size of a sequence name. The keys of its rows are 16 bytes longer. */
+  /** Maximum size of the key of an append. It leaves room for the 16-digit sequence number that is added to the key. */
   appendKeyBytesMax: 1_024 - NUMBER_DIGITS,
   /** Maximum number of sequence numbers that one append can take. */
   appendCountMax: 1_000_000,
@@ -167,7 +170,7 @@ function hasSameSuffix(key: KeySlice, other: KeySlice, count: number, skipBytes 
   return true
 }
 
-/** Whether an append to `sequence` could write `key`. */
+/** Whether `key` is `sequence` followed by a sequence number, and so could be written by an append to `sequence`. */
 function isNumbered(key: KeySlice, sequence: KeySlice): boolean {
   const { source, start, end } = key
   const sequenceBytes = sequence.end - sequence.start

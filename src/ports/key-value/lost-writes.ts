@@ -3,7 +3,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 /** Writes that a primary acknowledged before replicating them, and that were lost in a failover. */
 export interface LostWrites {
   readonly count: number
-  /** Whether `count` includes every lost write. If there were very many, only the newest are known. */
+  /** Whether `count` includes every lost write. False if so many were lost that only the newest are known. */
   readonly isComplete: boolean
   /** A sample of the lost writes. A null value is a deletion. */
   readonly writes: readonly { readonly key: string; readonly value: string | null }[]

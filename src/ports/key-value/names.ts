@@ -17,9 +17,9 @@ import type {
 } from './key-value-store.ts'
 import type { LeaseOptions } from './lease.ts'
 
-// The property names that the port accepts, for `checkNames`. `undefined` is rejected only for properties that make a
-// write conditional. Elsewhere it is equivalent to omitting the property, so that functions can forward their own
-// optional arguments.
+// The allowed property names of each argument of `KeyValueStore`; `checkNames` rejects all other names. A property that
+// makes a write conditional must not be `undefined`. For any other property, `undefined` is the same as omitting it, so
+// that functions can forward their own optional arguments.
 
 const IF_VERSION = 'omit it for an unconditional write, or use `absent` if the key must not exist'
 const expiry = { ttlMs: true, lease: true } as const
@@ -46,8 +46,8 @@ export const writeNames: Names<WriteOptions> = {
 }
 export const putNames: Names<PutOptions> = { ...expiry, ...writeNames }
 /**
- * The advice for a plain write that is given `holding`, the option that fences a transaction with a lock. Plain writes
- * must reject the option: if it were ignored, the write would be applied even after the lock was lost.
+ * Error advice for a caller that passes `holding` to a write outside a transaction. That option makes a transaction
+ * commit only while a lock is held. Ignoring the option would let the write be applied after the lock was lost.
  */
 const HOLDING =
   'only a transaction can be fenced by a lock or leadership; use dure.transact((tx) => tx.put(…), { holding })'

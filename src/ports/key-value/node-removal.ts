@@ -42,7 +42,10 @@ export interface Removal {
 export interface Drain {
   /** The keyspaces whose data is still being moved off the node. The drain is complete when there are none. */
   readonly moving: readonly string[]
-  /** The keyspaces that cannot be moved off the node now. Other nodes already have all of their acknowledged writes. */
+  /**
+   * The keyspaces that stay on the node because they cannot be moved now. Every acknowledged write of these keyspaces
+   * is already on another node.
+   */
   readonly kept: readonly string[]
   readonly weakened: readonly WeakenedKeyspace[]
 }
@@ -71,7 +74,10 @@ const extents = {
 export const describeLoss = ({ keyspace, kind, extent }: KeyspaceLoss): string =>
   `${kind} keyspace ${keyspace}: ${kind === 'split' ? 'the keys of the partitions that are left without a majority' : extents[extent]}`
 
-/** Returns the settings in effect while a keyspace has only `replicas` replicas. */
+/**
+ * Returns the settings with the replication factor and the quorums capped at `replicas`, the keyspace's actual number
+ * of replicas.
+ */
 export function effectiveSettings(settings: ReplicatedSettings, replicas: number): ReplicatedSettings {
   const limit = (count: number): number => Math.min(count, replicas)
   const copies = limit(settings.copies)

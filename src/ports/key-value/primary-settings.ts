@@ -22,7 +22,7 @@ export type Acknowledge = number | 'all'
  * that every node reads and acts on.
  */
 export interface PrimaryPlacement {
-  /** Identifies the cluster that holds the replicas. A restored cluster starts a new history. */
+  /** A checksum of the ID of the cluster that holds the replicas. It differs in a cluster restored from a backup. */
   readonly history: number
   /** Identifies the keyspace's log on its replicas. Group IDs are never reused. */
   readonly group: number
@@ -35,14 +35,14 @@ export interface PrimaryPlacement {
   /** Node IDs of the in-sync replicas. Any of them can become the primary. */
   readonly inStep: readonly number[]
   /**
-   * Where each epoch began in the log: right after the entry at `index`, which was written in the epoch `after`. These
-   * positions are recorded if the primary acknowledges writes without waiting for a replica. They let the other
-   * replicas find the entries that a new primary did not have.
+   * The log position at which each primary's epoch began. `index` is the last entry before `epoch`, and `after` is the
+   * epoch of that entry. After a failover, replicas use these positions to find their entries that the new primary
+   * never received. Recorded only if the primary acknowledges writes without waiting for a replica.
    */
   readonly beginnings: readonly { readonly epoch: number; readonly index: number; readonly after: number }[]
   /**
-   * Set if this replication group is known to start empty. Otherwise the nodes look for the keyspace's data in an older
-   * group, where an earlier release, which never sets this flag, may have left it.
+   * Set if this replication group is known to start empty. Earlier releases never set the flag, and may have left the
+   * keyspace's data in an older group, so without the flag the nodes look for data there.
    */
   readonly hasNoPredecessor?: true
 }

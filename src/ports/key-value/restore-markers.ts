@@ -8,8 +8,8 @@ export const LINKS = '+link\0'
 export interface LinkPause {
   readonly by: 'operator' | 'restore'
   /**
-   * The other cluster's addresses, saved here while replication to it is paused. The link's own address list is emptied
-   * meanwhile, which also stops older releases that do not support pausing.
+   * The remote cluster's addresses, saved here while the replication link to that cluster is paused. A paused link has
+   * an empty address list, so that even older releases, which do not support pausing, stop replicating.
    */
   readonly addresses: readonly string[]
 }
@@ -34,7 +34,7 @@ export const outboxPauseKey: Uint8Array = utf8('+outbox\0')
 export const TWO_PHASE_NAME = '+two-phase\0store'
 
 /**
- * Key prefix of the rows that hold inherited ID prefixes of two-phase transactions: those of the stores from whose
- * backups this store was restored.
+ * Each store gives its two-phase transaction IDs a unique prefix. A store that was restored from a backup remembers the
+ * ID prefixes of its source stores in rows under this key prefix.
  */
 export const INHERITED_TWO_PHASE_NAMES = `${TWO_PHASE_NAME}\0`

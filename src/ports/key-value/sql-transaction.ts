@@ -18,8 +18,8 @@ export interface SqlCallOptions extends CallOptions {
 }
 
 /**
- * A commit that is attached to an SQL transaction and applied after that transaction commits, so no caller sees its
- * result. Its operations cannot use leases.
+ * A key-value commit that is deferred until an SQL transaction has committed. Because it is deferred, its result is not
+ * returned to the caller. Its operations cannot use leases.
  */
 export type StagedCommit = Pick<Transaction, 'comparisons' | 'operations'>
 
@@ -56,7 +56,7 @@ export const stagingOf = (store: KeyValueStore): SqlStaging => store as SqlStagi
 
 /** An optional capability of stores whose writes can be blocked by an open SQL transaction. */
 export interface SqlBlocking {
-  /** Describes the transaction that writes in flight are waiting for, if one is known. */
+  /** A description of the SQL transaction that is currently blocking this store's writes, if one is known. */
   readonly writeObstacle?: string | undefined
 }
 

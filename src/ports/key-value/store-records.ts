@@ -23,7 +23,7 @@ export interface RowRecord {
 export interface RecordSnapshot {
   /** An upper bound of every version and fencing token that the store has issued. */
   readonly counter: number
-  /** Descriptions of the signs that programs are still using the store, such as live leases. */
+  /** Human-readable evidence that the store is still in use, such as live leases. */
   readonly activity: readonly string[]
   /** Descriptions of the data that the store holds but `records` omits, and that a copy therefore leaves behind. */
   readonly leftBehind: readonly string[]

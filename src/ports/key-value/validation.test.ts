@@ -8,7 +8,9 @@ import { ReferenceStore } from './reference/reference-store.ts'
 const key = utf8('a')
 const value = utf8('1')
 
-/** The store without argument types, as plain JavaScript or parsed JSON would call it. */
+/**
+ * The store's methods with untyped arguments, so that tests can pass the invalid values that a JavaScript caller could.
+ */
 type Untyped = { readonly [Name in keyof KeyValueStore]: (...given: readonly unknown[]) => Promise<unknown> }
 
 const untyped = (store = new ReferenceStore(new ReferenceModel())) => store as unknown as Untyped

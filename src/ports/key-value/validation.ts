@@ -97,14 +97,17 @@ export function validateReadOptions(options: ReadOptions | undefined): void {
   checkRead(options)
 }
 
-/** `acknowledges` is true if the engine supports the options `acknowledge` and `replaces`. */
+/**
+ * Validates the options of a write. `acknowledges` says whether the engine supports the replication options
+ * (`acknowledge` and `replaces`).
+ */
 export function validateWriteOptions(options: WriteOptions | undefined, acknowledges = false): void {
   if (options === undefined) return
   checkWrite(options, writeNames)
   checkReplicationOptions(options, acknowledges)
 }
 
-/** `isOwn` returns whether a lease was granted by this store. */
+/** Validates the options of a put. `isOwn` returns whether a lease was granted by this store. */
 export function validatePutOptions(
   options: PutOptions | undefined,
   isOwn: (lease: Lease) => boolean,
@@ -179,8 +182,8 @@ export function validateTransaction(transaction: Transaction, isOwn: (lease: Lea
 }
 
 /**
- * Checks the structure of a transaction, but not its keys and values. A block that encodes its own keys calls this
- * before encoding them.
+ * Checks the structure of a transaction, but not its keys and values. Higher-level APIs can therefore call it before
+ * they have encoded their keys as bytes.
  */
 export function validateTransactionShape(transaction: TransactionShape): void {
   checkNames('a transaction', transaction, transactionNames, notInTransactions)
@@ -400,7 +403,8 @@ function checkBounds(range: KeyRange): void {
 
 function checkBound(name: 'from' | 'to', bound: Uint8Array, prefixBytes = 0): void {
   checkBytes(`the bound "${name}"`, bound)
-  // A bound may be one byte longer than a key, because a key followed by a zero byte is its immediate successor.
+  // Allow a bound to be one byte longer than the longest key. To start or end a range just after a key, callers append
+  // a zero byte to that key.
   if (prefixBytes + bound.length > limits.keyBytesMax + 1) {
     refuseArgument(
       `the bound "${name}" has ${prefixBytes + bound.length} bytes`,

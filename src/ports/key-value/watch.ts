@@ -16,8 +16,8 @@ import type { Version } from './version.ts'
  */
 export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
   /**
-   * Resolves to the cursor at which the watch starts. It never causes an unhandled rejection, because the loop throws
-   * the same error.
+   * Resolves to the cursor at which the watch starts. Awaiting this promise is optional: if the watch cannot start,
+   * iterating over it throws the same error, and there is no unhandled rejection.
    */
   readonly ready: Promise<Cursor>
   /** Every change in the range up to this cursor has been delivered. Undefined until `ready` resolves. */

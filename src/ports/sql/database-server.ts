@@ -13,7 +13,7 @@ export interface DatabaseServer {
   readonly reads: number
   /** Number of reads that were routed to the server and failed. */
   readonly failed: number
-  /** Number of reads that the server could not serve because it did not have the reader's own writes in time. */
+  /** Number of reads that the server could not serve because it had not caught up with the reader's own writes. */
   readonly tooOld: number
   /**
    * Number of reads that needed an extra round trip to check whether the server has the reader's writes. Processes of
@@ -21,9 +21,9 @@ export interface DatabaseServer {
    */
   readonly waited?: number
   /**
-   * Why the server is currently excluded from reads: it is unreachable (`away`), belongs to a different database
-   * (`another-database`) or to an epoch that ended with a failover (`another-epoch`), lags too much (`behind`), or its lag cannot be
-   * measured because the functions that report log positions are denied (`no-position`).
+   * Why the server is currently excluded from reads. `away`: it is unreachable. `another-database`: it belongs to a
+   * different database. `another-epoch`: its log is from before a failover. `behind`: it lags too much. `no-position`:
+   * its lag is unknown, because the database user may not query log positions.
    */
   readonly leftOut?: LeftOut
   /** The error from the most recent request to the server. */

@@ -4,7 +4,10 @@ import { type CrashTest, crashTest } from './crash-test.ts'
 import type { TestDure } from './test-dure.ts'
 
 const DAY = 86_400_000
-/** `realWaitMs` is a day, so that a test hangs if the virtual clock wrongly treats waiting on Dure as real I/O. */
+/**
+ * The virtual clock waits up to `realWaitMs` for a handler that does real I/O. With a limit of a day, a test hangs if
+ * the clock mistakes a call to Dure for real I/O.
+ */
 const QUICK = { realWaitMs: DAY, pairs: 3 }
 const list = (): string[] => []
 

@@ -16,13 +16,13 @@ import { checkDuration, type VirtualTimeOptions } from './test-world.ts'
 
 const DEFAULTS = { pairs: 20, settleMs: 120_000, timeoutMs: 365 * 86_400_000 } as const
 /**
- * The maximum number of writes in the run without faults. The scenario is rerun several times for each write, so the
- * test's duration grows with the square of their number.
+ * The maximum number of writes that a scenario may make in its first, fault-free run. The scenario is rerun several
+ * times for each write, so the test's duration is quadratic in the number of writes.
  */
 const WRITES_MAX = 1_000
 /**
- * Allows for the extra writes of recovery. The write limit of a run with faults is `WRITES_MAX` plus this factor times
- * the number of writes in the run without faults.
+ * Raises the write limit for runs with faults, because recovery needs extra writes. Their limit is `WRITES_MAX +
+ * RECOVERY_FACTOR * (writes in the fault-free run)`.
  */
 const RECOVERY_FACTOR = 10
 
@@ -35,7 +35,8 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   /** Starts the workers of a process. Faults apply only to this code. It is called again after each crash. */
   readonly app: AppProcesses<World>
   /**
-   * A second version of `app`. For each write of the application, one run deploys this version right after that write.
+   * A newer version of `app`, for testing upgrades. The scenario is rerun once for each write of the application, and
+   * switches to this version right after that write.
    */
   readonly deploy?: AppProcesses<World>
   /** Acts as the user: starts the work, and may wait for it. Virtual time advances automatically. */
@@ -52,7 +53,9 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
    * chosen.
    */
   readonly pairs?: number
-  /** Virtual time that passes before `check`, for retries and takeovers (default two minutes). */
+  /**
+   * Virtual time that passes before `check` is called, so that retries and failovers can finish (default two minutes).
+   */
   readonly settleMs?: number
   /** Virtual time after which a `run` that has not finished fails (default a year). */
   readonly timeoutMs?: number

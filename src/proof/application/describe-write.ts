@@ -15,7 +15,7 @@ export interface Described {
 }
 
 /**
- * Describes a write for the test's report. Returns undefined for a write that only maintains a process's session rows;
+ * Describes a write for the test's report. Returns undefined if the write changes only Dure's internal `+session` rows;
  * no fault is injected at such a write.
  */
 export function describeWrite(write: Write): Described | undefined {

@@ -32,7 +32,10 @@ export interface PlannedFault {
   readonly boundary: Boundary
 }
 
-/** Returns the fault with this number, counting from 1. The numbers do not depend on which kinds a test uses. */
+/**
+ * Returns the fault with this number. Every pair of a write and a fault kind has a number, starting at 1, even if the
+ * test does not use that kind.
+ */
 export function faultByNumber(boundaries: readonly Boundary[], number: number): PlannedFault | undefined {
   const boundary = boundaries[Math.floor((number - 1) / FAULTS.length)]
   return boundary && { boundary, kind: FAULTS[(number - 1) % FAULTS.length]! }

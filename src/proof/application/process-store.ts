@@ -10,8 +10,8 @@ import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { beginVirtualWait, markActive } from './running-code.ts'
 
 /**
- * The keys that a request may change, with the kind of each operation. A claim's keys are not known in advance, so it
- * is represented by puts of the prefixes that it moves rows to.
+ * The keys that a request may change, with the kind of each operation. The keys of a `claim` request are not known in
+ * advance, so a claim is listed as one put for each destination prefix.
  */
 export type Write = readonly { readonly kind: Port.Operation['kind']; readonly key: Uint8Array }[]
 
@@ -31,7 +31,7 @@ export interface StoreOwner {
    */
   readonly stopped: Promise<void> | undefined
   readonly intercept: ((write: Write) => Interception) | undefined
-  /** Called for each request. It may kill the process. */
+  /** A hook that is called for each store request. The crash test can kill the process from this hook. */
   readonly onRequest: (() => void) | undefined
 }
 

@@ -43,7 +43,7 @@ export interface RunFailure {
 }
 
 export interface RunRecord {
-  /** The writes after this run's last fault, at which a later run can inject one more. */
+  /** The writes that came after this run's last fault. A later run can inject an additional fault at any of them. */
   readonly boundaries: readonly Boundary[]
   /** A description of every write of the run, with ids left out so that runs can be compared. */
   readonly shapes: readonly string[]
@@ -54,8 +54,8 @@ export interface RunRecord {
 export interface RunPlan {
   readonly faults: readonly PlannedFault[]
   /**
-   * Descriptions of the writes of the earlier run that this run repeats with one more fault. Up to that fault, both
-   * runs must make the same writes, or the scenario is not deterministic.
+   * Descriptions of the writes that this run is expected to make. The run repeats an earlier run and adds one fault. If
+   * its writes differ before that fault, the scenario is not deterministic.
    */
   readonly expected: readonly string[]
   readonly writesMax: number
@@ -233,7 +233,8 @@ class ScenarioRun<World, Result> {
         if (hasChanged) {
           own.returned = undefined
           this.#timeline.add(own.name, described.text)
-          // Record the write as a place for a further fault, unless it began before the last fault was injected.
+          // Record this write as a point where a later run can inject another fault. Only writes that began after this
+          // run's last fault qualify.
           if (index > lastFaultIndex) this.#boundaries.push({ index, write: described, after })
         }
         if (fault === undefined || isEarly) return false

@@ -9,7 +9,10 @@ import { TestWorld } from './test-world.ts'
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
 const START = Date.UTC(2030, 0, 1)
 const logger = { warn() {}, error() {} }
-/** `realWaitMs` is an hour, so that a test hangs if the virtual clock wrongly treats waiting on Dure as real I/O. */
+/**
+ * The virtual clock waits up to `realWaitMs` for a handler that does real I/O. With a limit of an hour, a test hangs if
+ * the clock mistakes a call to Dure for real I/O.
+ */
 const PATIENT = { logger, realWaitMs: HOUR }
 const IMPATIENT = { logger, realWaitMs: 0 }
 

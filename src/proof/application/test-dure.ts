@@ -14,9 +14,7 @@ import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.
 
 /** How long, in virtual time, closing waits by default for handlers before it aborts them. */
 const CLOSE_TIMEOUT_MS = 30_000
-/**
- * The maximum virtual time that `close` lets pass in addition to its timeout, while it waits for everything to stop.
- */
+/** How much virtual time `close` waits for shutdown to finish after its own timeout has passed. */
 const CLOSE_MS_MAX = 60_000
 
 export interface TestDureOptions extends VirtualTimeOptions {

@@ -23,8 +23,8 @@ export interface VirtualTimeOptions {
   readonly realWaitMs?: number | undefined
 }
 
-// These use timer functions imported from Node instead of the globals, so that a test framework's fake timers do not
-// stall the test.
+// The next two helpers use timers imported from Node, not the global ones, so that a test framework's fake timers
+// cannot stall them.
 const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 const realMillisecond = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, 1))
 

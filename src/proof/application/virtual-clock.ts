@@ -2,15 +2,18 @@ import { setImmediate } from 'node:timers'
 import type { Timer } from '../../runtime/runtime.ts'
 
 /**
- * Once the store has been unchanged for this long, every poller has seen its latest state, so the clock may skip
- * further polls.
+ * How long the store must be unchanged before the clock starts skipping polls. By then every poller has seen the
+ * store's latest state.
  */
 const QUIET_MS = 15_000
 
 interface Scheduled {
   atMs: number
   readonly fire: () => void
-  /** The normal interval of a poll that was postponed because the store is unchanged. Undefined for any other timer. */
+  /**
+   * If this timer is a poll that was postponed because the store is idle, the poll's original delay. Otherwise
+   * undefined.
+   */
   postponedMs?: number | undefined
 }
 
@@ -47,9 +50,9 @@ export class VirtualClock {
   }
 
   /**
-   * Schedules a poll after `delayMs`. If the store has been unchanged for `QUIET_MS`, the poll runs after `dueInMs`
-   * instead, which is the earliest that it could find something new. This lets the clock skip idle time. See
-   * `BlockRuntime.pollTimer`.
+   * Schedules a poll after `delayMs`. `dueInMs` is the time until the poll could find new work even if nothing is
+   * written. If the store has been unchanged for `QUIET_MS`, the poll is postponed until then, so that the clock can
+   * skip idle time. See `BlockRuntime.pollTimer`.
    */
   pollTimer(delayMs: number, fire: () => void, dueInMs: number): Timer {
     if (dueInMs <= delayMs || this.nowMs - this.#changedAtMs < QUIET_MS) return this.timer(delayMs, fire)

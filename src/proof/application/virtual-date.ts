@@ -4,9 +4,12 @@ interface Clock {
   readonly nowMs: number
 }
 
-/** The clock of the handler that is running. Tests may run concurrently, each with its own. */
+/**
+ * The virtual clock of the handler that is currently running. It is async-local because concurrent tests have separate
+ * clocks.
+ */
 const current = new AsyncLocalStorage<Clock>()
-/** The clocks that are in use. Code outside any handler gets the newest. */
+/** The virtual clocks of all running tests. Code that runs outside any handler uses the most recently added clock. */
 const clocks: Clock[] = []
 let installed: { readonly replaced: DateConstructor; readonly virtual: DateConstructor } | undefined
 
@@ -30,8 +33,8 @@ export function installDate(clock: Clock): () => void {
 function virtualDate(Real: DateConstructor): DateConstructor {
   const now = (): number => {
     const own = current.getStore()
-    // Use the running handler's clock, or else the newest one. If no test is running any more, use the real time,
-    // because a module may have kept a reference to this function.
+    // Use the running handler's clock, or else the most recently installed clock. Fall back to real time if all tests
+    // have ended: a module that saved this fake `Date.now` can still call it then.
     return Math.floor((own !== undefined && clocks.includes(own) ? own : clocks.at(-1))?.nowMs ?? Real.now())
   }
   return new Proxy(Real, {

@@ -8,9 +8,12 @@ import { syncCallSites } from './testing/sync-call-sites.ts'
  * without it, either data is lost or a later batch of log records has to flush the unsynced bytes.
  */
 const sites = syncCallSites(join(import.meta.dirname, '../..'))
-/** Enough seeds to reach every sync several times. */
+/** The number of random seeds to run: enough to execute every disk sync in the storage code several times. */
 const SEEDS = 40
-/** Seeds that detect a removed sync. If a storage change invalidates them, the test searches for others. */
+/**
+ * Random seeds that are known to fail when a disk sync is disabled. If they stop failing after a change to the storage
+ * code, the test tries other seeds.
+ */
 const CONVICTING = [1, 2, 7, 24, 47, 57, 211]
 /** The maximum number of seeds tried for each disabled sync. If none of them fails, the sync counts as unnecessary. */
 const SEEDS_MAX = 1_500

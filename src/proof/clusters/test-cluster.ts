@@ -9,8 +9,8 @@ export interface TestClusterOptions {
   /** The seed of a simulated cluster. By default it is random, and is printed on failure. */
   readonly seed?: number
   /**
-   * Registers a function that prints the cluster's seed, last events and logs. Pass `onTestFailed` from
-   * vitest's test context.
+   * Pass `onTestFailed` from Vitest's test context. If the test fails, the cluster then prints its seed, last events
+   * and logs.
    */
   readonly onTestFailed?: (report: () => void) => unknown
 }
@@ -35,7 +35,7 @@ export interface TestCluster extends AsyncDisposable {
    * throws `unsupported`, because the tested services run in real time.
    */
   readonly underTest: ClusterUnderTest
-  /** Opens a client of the whole cluster, or of one node. It is closed with the cluster at the latest. */
+  /** Opens a client of the whole cluster, or of one node. Closing the cluster also closes the client. */
   open(options?: { readonly node?: number }): Promise<Dure>
   /** Returns the leader among the given nodes (default all), waiting until there is one. */
   leader(options?: { readonly among?: readonly number[]; readonly timeoutMs?: number }): Promise<number>

@@ -25,8 +25,8 @@ export interface Cell extends Finding {
 }
 
 /**
- * The maximum number of runs that search for a violation of a guarantee that a keyspace does not promise:
- * `NEXT_STRONGER_RUNS` if the guarantee is one step stronger than the promised ones, and `UNPROMISED_RUNS` otherwise.
+ * The test also tries to violate guarantees that a keyspace does not promise. It makes up to `NEXT_STRONGER_RUNS`
+ * attempts for a guarantee just above the promised level, and up to `UNPROMISED_RUNS` for any other.
  */
 const NEXT_STRONGER_RUNS = 100
 export const UNPROMISED_RUNS = 3

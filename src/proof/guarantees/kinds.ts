@@ -5,15 +5,19 @@ import { type LevelName, levelNames } from './levels.ts'
 export interface KeyspaceKind {
   /** The heading of this kind's column in the table of guarantees. */
   readonly name: string
-  /** The options of `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
+  /**
+   * The flags of `dure keyspace create` that create this kind of keyspace. Undefined if the keyspace need not be
+   * created explicitly.
+   */
   readonly options?: string
   readonly settings?: AnyKeyspaceSettings
   /** The conflict rule, if two clusters replicate the keyspace to each other. */
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]
   /**
-   * The guarantees that are one step stronger than those in `holds`. For each, tests must show either a violation or
-   * that the keyspace rejects the required operations. Empty if there is no stronger guarantee.
+   * The weakest guarantees that this kind of keyspace does not provide. For each, a test must either observe a
+   * violation or see the keyspace reject the required operations. Empty if no guarantee is stronger than those in
+   * `holds`.
    */
   readonly breaks: readonly LevelName[]
 }

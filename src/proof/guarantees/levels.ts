@@ -27,9 +27,9 @@ export interface Level {
   readonly means: string
   readonly workload: Workload
   /**
-   * Replacements for `workload` on keyspaces where it cannot run. Counters and sets need one because they use `update`
-   * instead of `put`. Keyspaces replicated between two clusters (`link`) need one because each cluster assigns its own
-   * versions.
+   * Alternative workloads for the kinds of keyspace on which `workload` cannot run. Counters and sets are written with
+   * `update` instead of `put`. In a keyspace replicated between two clusters (`link`), versions cannot be compared,
+   * because each cluster assigns its own.
    */
   readonly on?: { readonly [Target in ValueType | 'link']?: Workload }
 }

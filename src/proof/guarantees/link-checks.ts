@@ -25,9 +25,8 @@ export const checkedByValues = (workload: Workload): Workload => ({
 })
 
 /**
- * A workload that checks that no write is lost when two clusters replicate a keyspace to each other. It runs the
- * operations of the `convergence` workload with the check of the `links` workload: a key's final value must not be one
- * that a client overwrote after seeing it.
+ * Checks that no write is lost when two clusters replicate a keyspace to each other. It runs the operations of the
+ * `convergence` workload, and fails if a key ends with a value that some client had seen and then overwritten.
  */
 export const durableOverLink: Workload = {
   ...convergenceLoad,

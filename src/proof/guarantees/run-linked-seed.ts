@@ -21,8 +21,8 @@ import type { Workload } from '../workloads/workload.ts'
 const NAMES = ['eu', 'us'] as const
 const NODES = 3
 /**
- * While faults are injected, the connection between the two clusters is cut for the last third of each period of this
- * length.
+ * During the fault phase, the two clusters are repeatedly disconnected from each other. This is the length of one
+ * cycle: connected for two thirds, then disconnected for one third.
  */
 const CYCLE_MS = 6_000
 /** How long replication between the two clusters gets to catch up after the faults end and before the final reads. */
@@ -34,8 +34,8 @@ interface Link {
 }
 
 /**
- * Runs two simulated clusters under faults, which replicate a keyspace to each other. Each has half of the workload's
- * clients.
+ * Simulates two clusters that replicate a keyspace to each other, and injects faults. Each cluster serves half of the
+ * workload's clients.
  */
 export async function runLinkedSeed(
   seed: number,

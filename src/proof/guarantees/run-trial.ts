@@ -37,8 +37,8 @@ interface Notes {
   verdict?: Verdict
   hasEnoughAnswers?: boolean
   /**
-   * Whether the workload began in the first half of the period in which faults are injected. Creating the keyspace can
-   * take most of that period.
+   * Whether the workload started in the first half of the fault phase. It can start too late to meet many faults,
+   * because the faults also delay the creation of its keyspace.
    */
   beganInTime?: boolean
 }

@@ -12,8 +12,8 @@ const SHORT_TTL_MS = 1_000
 const LONG_TTL_MS = 86_400_000
 
 /**
- * Increments a counter for write number `id` in the keyspace `name`, so that a later check can tell whether the write
- * took effect exactly once.
+ * Increments the counter with the key `id` in the keyspace `name`. The test later expects the value 1, which shows that
+ * write number `id` took effect exactly once.
  */
 async function countEffect(dure: Dure, tx: Tx, name: string, id: number): Promise<void> {
   const effects = dure.keyspace<number>(name)
@@ -46,8 +46,7 @@ const queue: DataKind = {
   title: 'queue',
   spaces: ['+queue'],
   isEventual: true,
-  // Give every second job a key, to cover both storage layouts: jobs with and without a key are stored in different
-  // rows.
+  // Give every other job a key, because jobs with and without a key are stored differently and both must be tested.
   write: ({ dure }, name, id) => dure.queue<number>(name).add(id, id % 2 === 0 ? {} : { key: `${id % 3}` }),
   work: ({ dure }, name) => dure.queue<number>(name).work(confirming(dure, name)),
   has: hasOneEffect,
@@ -191,8 +190,8 @@ const indexedOf = (dure: Dure, name: string) =>
   dure.keyspace<number>(name, { indexes: { id: { by: (id) => id, unique: true } } })
 
 /**
- * Test data for a secondary index. Every second write uses a keyspace handle without the index, and leaves only a mark
- * that the row must be reindexed. That mark has to survive the cluster operation too.
+ * Test data for a secondary index. Half of the writes go through a keyspace handle that does not declare the index.
+ * Those writes only mark their rows for reindexing, which tests that the marks also survive the cluster operation.
  */
 const secondaryIndex: DataKind = {
   name: 'indexed',
@@ -230,8 +229,8 @@ function fencingTokens(): DataKind {
 
 /**
  * Performs a transaction and a single put, each with an idempotency key, and returns whether the put was deduplicated.
- * Both are tested because they are stored differently: a transaction's result is a row, while the engine itself records
- * the key of a single write.
+ * Both are tested because their idempotency records are stored differently: in an ordinary row for a transaction, and
+ * inside the storage engine for a put.
  */
 async function writeOnce({ dure }: Application, name: string, id: number): Promise<boolean> {
   await dure.transact((tx) => countEffect(dure, tx, name, id), { idempotencyKey: `transaction-${id}` })
@@ -249,7 +248,10 @@ const idempotencyKeys: DataKind = {
   has: async (...write) => (await writeOnce(...write)) && hasOneEffect(...write),
 }
 
-/** Creates the data kinds for one run. They cannot be shared, because they remember what they have seen. */
+/**
+ * Creates the test data for each building block (queues, topics, …). Every run needs its own instances, because the
+ * fencing-token check keeps state.
+ */
 export const blockKinds = (): readonly DataKind[] => [
   ...[queue, topic, saga, schedule, storedSchedule, limiter, eventStore, projection, reservation],
   ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex],

@@ -14,7 +14,7 @@ export interface Application {
 export interface DataKind {
   /** The name of this kind of data, which is also the name of the keyspace, queue or topic that holds it. */
   readonly name: string
-  /** The title of this kind's row in the documentation. */
+  /** The label of this kind of data in the documentation's table of results. */
   readonly title: string
   /** Whether the write is acknowledged by a single node, so that the death of that node may lose it. */
   readonly hasSingleReplicaWrites?: boolean
@@ -29,8 +29,8 @@ export interface DataKind {
   /** Resolves when write number `id` is acknowledged. */
   write(application: Application, name: string, id: number): Promise<unknown>
   /**
-   * Starts a worker that processes the writes, such as a queue consumer. It runs only during verification, so the
-   * unprocessed writes have to survive the cluster operation under test.
+   * Starts a worker that processes the writes, such as a queue consumer. The worker runs only during verification, so
+   * that the writes are still unprocessed while the tested cluster operation runs.
    */
   work?(application: Application, name: string): Promise<AsyncDisposable>
   /** Whether the write has taken effect exactly once. */

@@ -18,8 +18,8 @@ type Options = LeaderlessOptions | PrimaryOptions | SplitOptions
 
 const CREATE_TIMEOUT_MS = 30_000
 /**
- * The number of writes that share one counter. Each write adds a different power of 4, so its digit in the base-4 total
- * shows whether it was lost (0) or applied twice (2).
+ * The number of writes that share one counter. Each write adds a different power of 4, and so owns one base-4 digit of
+ * the total. That digit is the number of times that the write was applied.
  */
 const DIGITS_PER_COUNTER = 20
 
@@ -91,7 +91,10 @@ function created(name: string, options: Options, access: Access): DataKind {
   }
 }
 
-/** Every variant in the settings of a keyspace. A new variant fails the type check until it has an entry below. */
+/**
+ * The names of all keyspace variants, derived from the settings types. If a variant is added to those types, the type
+ * check fails until `variants` below has test data for it.
+ */
 type Variant =
   | Exclude<AnyKeyspaceSettings['copy'], 'consensus' | 'quorum'>
   | SplitSettings['split']

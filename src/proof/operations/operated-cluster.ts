@@ -11,9 +11,9 @@ export type Named = readonly string[]
  * command.
  */
 export interface OperatedCluster {
-  /** The clock and the random numbers of the operator. */
+  /** The clock, timers and random generator of the test code that issues the commands. */
   readonly runtime: BlockRuntime
-  /** A new client of the current members. */
+  /** Opens a new client that connects to the cluster's current members. */
   connect(): Promise<{ readonly store: KeyValueStore; readonly runtime: BlockRuntime }>
   /** Adds a voting member, as `dure member add` followed by `dure member promote` does. */
   add(node: number): Promise<void>
@@ -27,7 +27,10 @@ export interface OperatedCluster {
   backup(options: { readonly allowIncomplete: boolean }): Promise<Named>
   /** Discards the cluster, and starts nodes 1 to `nodeCount` from the last backup. */
   restore(nodeCount: number): Promise<void>
-  /** Stops all nodes, recovers from the survivor that the command recommends, and starts it. */
+  /**
+   * Runs disaster recovery: stops all nodes, and restarts the cluster from one of the `survivors`, the node that the
+   * recovery command recommends.
+   */
   recover(survivors: readonly number[]): Promise<{ readonly node: number; readonly named: Named }>
   /** Stops all nodes, then starts them. */
   restart(): Promise<void>

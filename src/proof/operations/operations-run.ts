@@ -19,16 +19,16 @@ export const operationNames = [
 export type OperationName = (typeof operationNames)[number]
 
 /**
- * Whether `operation` is allowed to lose this kind of data, provided that it reports the loss. A loss is allowed only
- * if all nodes that held the data may have died. Every node replicates the default keyspace and the building blocks
- * stored in it (queues, topics, …), so those must never be lost.
+ * Whether `operation` may lose this kind of data without failing the test, provided that it reports the loss. That is
+ * so only if the nodes that died could have held the only replicas. The default keyspace, with its queues, topics and
+ * other blocks, is on every node, so it must never be lost.
  */
 export const mayLose = (operation: OperationName, kind: DataKind): boolean =>
   operation === 'recover'
     ? kind.create !== undefined && keyspaceKinds.includes(kind)
     : operation === 'replace' && kind.hasSingleReplicaWrites === true
 
-/** An operation whose result was verified, before and after a full restart. */
+/** The record of one cluster operation after which the data was verified, both immediately and after a full restart. */
 export interface Verified {
   readonly operation: OperationName
   /** The kinds of data that the operation reported as lost. */
@@ -69,7 +69,7 @@ const MOVES_END_MS = 10_000
 export class OperationsRun {
   readonly ledgers = [...keyspaceKinds, ...blockKinds()].map((kind) => new Ledger(kind))
   readonly verified: Verified[] = []
-  /** What the operator has done so far, for the report of a failure. */
+  /** The administrative commands that have run so far. A failure report lists them. */
   readonly steps: string[] = []
   readonly #cluster: OperatedCluster
   #members: readonly number[] = []

@@ -58,7 +58,7 @@ export class SimulatedNodes {
   }
 
   /**
-   * Starts a node. Pass `first` for its first start, which wipes its disk, and either initializes a new cluster or
+   * Starts a node. For a new node, pass `first`: its disk is then wiped, and it either initializes a new cluster or
    * joins the existing one.
    */
   start(id: NodeId, first?: 'initialize' | 'join'): Promise<void> {
@@ -92,8 +92,8 @@ export class SimulatedNodes {
     const { node } = machine
     machine.node = undefined
     if (how === 'close' && node !== undefined) await new Promise<void>((resolve) => node.close(resolve))
-    // Yield before the crash, because this code may still be running inside a callback of the process that it is about
-    // to crash.
+    // Yield before crashing the simulated process, because this code may still be running inside one of that process's
+    // callbacks.
     await sleep(this.#time, 0)
     machine.process.crash()
     await sleep(this.#time, DOWN_MS)

@@ -26,7 +26,7 @@ export interface RunHooks {
   readonly killed: AbortSignal
   /** A user's token for the tested cluster. It is never recorded. */
   readonly token?: string | undefined
-  /** Wraps each store, for tests of this runner. */
+  /** Wraps each store client before it is used. Only the test runner's own tests set this. */
   readonly wrapStore?: (store: KeyValueStore) => KeyValueStore
 }
 
@@ -125,8 +125,8 @@ async function load(
   const events: HistoryEvent[] = []
   const judge = async (): Promise<CheckResult> => {
     await files.close()
-    // Choose the signal through which the next Ctrl-C aborts the check. If a first Ctrl-C has already ended the load,
-    // that is the signal for the second Ctrl-C (`killed`).
+    // Let the next Ctrl-C abort the check. The first Ctrl-C fires `interrupted` and the second fires `killed`, so use
+    // `killed` if `interrupted` has already fired.
     const signal = interrupted.aborted ? killed : interrupted
     return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }

@@ -54,8 +54,8 @@ export function replayCommand(plan: TestPlan): string {
 export const defaultName = (workload: Workload, engine: EngineName): string => `${workload.name}-${engine}`
 
 /**
- * The default time between faults, and the duration of each. It is reduced for a short run, so that each kind of fault
- * can begin and end within the run.
+ * The default fault interval, which sets both how long a fault lasts and the pause before the next one. Short runs get
+ * a shorter interval, so that each kind of fault can begin and end within the run.
  */
 export const defaultFaultIntervalMs = (timeLimitMs: number): number =>
   Math.min(defaults.faultIntervalMs, timeLimitMs / INTERVALS_PER_RUN)

@@ -23,7 +23,7 @@ export class CheckedWatch {
     this.upTo(upTo)
   }
 
-  /** Checks the watch's claim that there were no other changes up to this position. */
+  /** Checks that the watch, having advanced to `place`, has delivered every committed change up to that position. */
   upTo(place: FeedPosition): void {
     require(this.#checker.reached(place))
   }

@@ -12,8 +12,8 @@ import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
 /**
- * The simulation does not wait for rows to expire if their TTL is at least this long. Examples are the results and
- * cancellation notices of jobs.
+ * At the end of a run, the simulation waits for rows to expire, except those whose TTL is at least this long (such as
+ * job results and job cancellation notices).
  */
 const LONG_TTL_MS = 5 * 60_000
 
@@ -59,9 +59,10 @@ export class UnexpectedStep extends Error {
 }
 
 /**
- * A simple reference implementation of the state machine. It keeps rows, leases and times in maps, and scans them all
- * for expiry. It receives each command in order, with the real state machine's result and changes, and throws if those
- * do not follow from the command. To recognize a retried command, it relies on the real result.
+ * A simple reference model that checks the real state machine. It receives each command in order, together with the
+ * real result and changes, and throws if they differ from what the model expects. It keeps rows and leases in maps, and
+ * finds expired ones by a full scan. It does not model deduplication: the real result tells it whether a command was a
+ * retry.
  */
 export class ExpectedState {
   readonly rows = new Map<string, ExpectedRow>()
@@ -121,9 +122,9 @@ export class ExpectedState {
   }
 
   /**
-   * Returns the extra puts that a commit must make to mark rows for reindexing: one for each `changing` operation that
-   * writes to an indexed keyspace without maintaining its indexes. Overlong keys are not modelled, because workloads
-   * write no key that is too long for its mark.
+   * Returns the puts that a commit is expected to add in order to mark rows for reindexing. A row in `changing` gets a
+   * mark if its keyspace is indexed and the commit does not update the row's index entries. Keys that are too long to
+   * be marked are not modelled, because no workload writes them.
    */
   #changeMarks(all: readonly CommandOperation[], changing: readonly CommandOperation[]): CommandOperation[] {
     return changing.flatMap(({ key }): CommandOperation[] => {
@@ -184,8 +185,8 @@ export class ExpectedState {
       const isDue = this.#isDue(row)
       const isEnded = row.lease !== undefined && row.lease === ending
       if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its expiry`)
-      // Count a due row towards the limit on expiries even if this log entry also ends the row's lease, because the row
-      // may have expired first.
+      // Count the rows that this log entry expired, to check the limit on expiries per entry. A row past its deadline
+      // counts even if the entry also ends its lease, because the state machine may have expired the row first.
       if (isDue) expired++
       if (isDue && row.lease === undefined) this.#events.keyExpired(key, row)
       this.#drop(key, row)

@@ -8,10 +8,9 @@ import type { Invariant } from './invariants/invariant.ts'
 const FOR_MS = { min: 200, max: 2_000 }
 
 /**
- * A fault that partitions a leader from its peers just when its successor requests votes in a leadership transfer.
- * Voters grant those votes immediately, so a new leader exists long before the old leader can notice, and anything that
- * the old leader still serves locally is stale. This class implements `Invariant` only to observe events, and checks
- * nothing.
+ * A fault that isolates the old leader during a leadership transfer, just as its successor requests votes. The
+ * successor is elected immediately, long before the old leader can notice, so any read that the old leader still serves
+ * locally is stale. This class implements `Invariant` only to receive events, and checks nothing.
  */
 export class HandoverPartition implements Invariant {
   readonly name = 'handover cut'

@@ -86,8 +86,8 @@ export class Hardware {
 }
 
 /**
- * Simulates bit rot by flipping one bit in the node's write-ahead log. The bit is in a batch that is not the last one,
- * because only such a batch is known to be synced. Returns false if the log has no such batch.
+ * Simulates bit rot by flipping one bit in a synced batch of the node's write-ahead log. The last batch is never
+ * chosen, because it may not be synced yet. Returns false if there is no other batch.
  */
 function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boolean {
   const found: { readonly path: string; readonly at: number; readonly sizeBytes: number }[] = []

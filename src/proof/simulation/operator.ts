@@ -78,8 +78,8 @@ export class Operator {
   }
 
   #draw(membership: Membership, random: SeededRandom): MembershipChange | undefined {
-    // In joint consensus, propose leaving it only if the leader does not leave automatically. Otherwise the automatic
-    // exit would go untested.
+    // End a joint configuration explicitly only if `autoLeave` is off. With `autoLeave`, let the leader end it, so that
+    // this path is tested too.
     if (isJoint(membership)) return membership.autoLeave ? undefined : LEAVE
     const { voters } = membership
     const alive = this.#cluster.alive.map(({ id }) => id)

@@ -114,8 +114,8 @@ export async function runWorkloadSeed(
 }
 
 /**
- * A condition that the run's generator yields in order to wait for it. The simulation advances until `until` holds or
- * `withinMs` has passed, and resumes the generator with whether it held.
+ * A run is written as a generator, which yields a `Wait` to let virtual time pass. The generator is resumed with true
+ * as soon as `until` holds, or with false after `withinMs`.
  */
 interface Wait {
   readonly world: Simulation
@@ -231,8 +231,8 @@ function* lifeOf(
 }
 
 /**
- * Uses the invariant hooks to crash a node between installing a snapshot and resetting its log. That window
- * is one sync, too short for random crashes to hit.
+ * Crashes a node after it has installed a snapshot but before it has reset its log. That window lasts for one disk
+ * sync, so random crashes rarely hit it. The result is an `Invariant` only so that it receives the `installed` event.
  */
 function crashAfterInstall(
   world: Simulation,
@@ -288,8 +288,8 @@ function* live(
 function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wait, void, boolean> {
   const untilMs = world.nowMs + REST_MS_MAX
   for (;;) {
-    // A node can be down even after the faults have ended, because simulated table failures continue, and each one
-    // restarts its node.
+    // A node can be down even after the fault phase, because the simulated storage still fails flushes at random, and
+    // each failure restarts the node.
     const nodes = cluster.alive.flatMap(({ node }) => node ?? [])
     const unrest = nodes.length < cluster.alive.length ? 'a node is down' : pendingPartitionWork(nodes)
     if (unrest === undefined) return

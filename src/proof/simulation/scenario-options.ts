@@ -30,7 +30,8 @@ export const faultKinds = [
   'hang',
   'wipe',
   'rot',
-  // Watches and leases are background load rather than faults, but can also be switched off to narrow down a bug.
+  // These two entries name the background clients that use watches and leases. They are listed with the faults so that
+  // `without` can disable them too, which helps to narrow down a bug.
   'watch',
   'lease',
 ] as const

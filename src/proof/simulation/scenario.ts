@@ -91,9 +91,9 @@ export const standingMinimum: Minimum = { operations: 1_000, crashes: 3, partiti
 const LEAP_MS_MAX = 2 * 60 * 60_000
 
 /**
- * Draws a scenario: the faults and their strength, and also Dure's own constants, because a usual value may
- * hide a bug (as FoundationDB does with its knobs). Every run has crashes, partitions and a faulty disk; the
- * rest varies.
+ * Generates a random scenario from a seed. Besides the faults and their intensity, it randomizes Dure's tuning
+ * parameters (as FoundationDB does with its knobs), because the default values could hide bugs. Every scenario has
+ * crashes, partitions and disk faults; other faults vary by seed.
  */
 export function drawScenario(seed: number, options: ScenarioOptions = scenarioDefaults): Scenario {
   const off: readonly FaultKind[] = [
@@ -164,26 +164,27 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
 }
 
 /**
- * Draws the intervals with which a Raft leader batches under load. Simulated clients are slower than real ones and
- * rarely trigger batching with the defaults, so half of the seeds use longer intervals.
+ * Randomly chooses the time windows in which a Raft leader batches entries. Simulated clients are too slow to trigger
+ * much batching with the default windows, so half of the seeds use longer ones.
  */
 const drawBatching = (random: SeededRandom): Scenario['raft'] =>
   random.chance(0.5) ? {} : { hedgeIntervalMs: random.integer(5, 40), lingerMs: random.integer(2, 30) }
 
 /**
- * The smallest size limit that is drawn for the change feed. It must hold the workload's largest log entry, because
- * changes that the feed drops immediately cannot be checked.
+ * The lower bound for the randomly chosen capacity of the change feed. The feed must fit the workload's largest log
+ * entry, or it would drop that entry's changes before they could be checked.
  */
 const FEED_BYTES_MIN = 8_192
 /**
- * The smallest size limit of the change feed for the workloads `flows` and `indexes`. They need a larger feed because
- * they fill whole commits, with jobs and with index entries.
+ * The minimum capacity of the change feed for the workloads `flows` and `indexes`. It is higher than for other
+ * workloads, because these two make maximum-size commits of jobs or index entries.
  */
 const FULL_COMMITS_FEED_BYTES_MIN = 49_152
 
 /**
- * Draws the state machine's limits: feed size, expiries per entry and session idle time. They are often small, because
- * a run lasts only minutes and clock jumps do not advance the log's clock, so the defaults would never be reached.
+ * Randomly chooses the state machine's limits: change feed size, expiries per log entry and session idle timeout. It
+ * favours small values, because a run of a few minutes would never reach the defaults. (Injected clock jumps do not
+ * help, because the replicated clock ignores them.)
  */
 function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
   const bytesMin =

@@ -45,7 +45,7 @@ export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'stor
    * The delays and failures of the nodes' table storage. By default they are chosen at random each time a node starts.
    */
   readonly tableFaults?: TableFaults
-  /** Whether drawn table faults may include write failures (default true). */
+  /** Whether the randomly chosen storage faults may include failed flushes (default true). */
   readonly tablesFail?: boolean
   /**
    * The protocol version that the initial members run at their first start, to simulate an earlier release. A restart
@@ -94,9 +94,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Starts another node, which knows only the initial members and waits for a leader to add it. By default it
-   * initializes its state as they did, and can become a voter immediately. An `empty` node has no state, and must first
-   * learn the membership as a learner.
+   * Starts an additional node, which waits for the leader to add it to the cluster. By default the node is initialized
+   * like the original members, and can become a voter immediately. With `empty`, it starts without any state, and must
+   * first join as a learner.
    */
   join(options: { readonly empty?: boolean } = {}): SimulatedNode {
     const node = this.#addNode(options.empty ?? false)
@@ -148,7 +148,8 @@ export class SimulatedCluster {
           ...(simulated.joins ? [{ node: simulated.id, address: `node/${simulated.id}` }] : []),
         ],
         join: simulated.joins,
-        // Initialize the directory only once. A node that finds it empty later must not start over.
+        // Allow initialization only at the first start. If the data directory is empty at a later start, the node has
+        // lost its data and must refuse to run.
         initialize: !simulated.hasOpened,
         groupCount,
         ...(isOld && { protocolVersion: firstProtocolVersion }),
@@ -170,7 +171,9 @@ export class SimulatedCluster {
     )
   }
 
-  /** Whether the node runs an earlier release, which only its first incarnation does. */
+  /**
+   * Whether the node is simulating an earlier release. Only original members do, and only until their first restart.
+   */
   #isOld({ id, process }: SimulatedNode): boolean {
     const { nodeCount, firstProtocolVersion } = this.#plan
     return firstProtocolVersion !== undefined && id <= nodeCount && process.incarnations === 1
@@ -228,7 +231,7 @@ export class SimulatedCluster {
   }
 
   #observer(node: NodeId): NodeObserver {
-    // Look the hooks up once: there are many invariants of different classes, and they run after every event.
+    // Collect the invariants' hooks in advance for speed, because they are called after every simulated event.
     const stepped = this.#hooks('stepped')
     const sent = this.#hooks('sent')
     const persisted = this.#hooks('persisted')
@@ -272,8 +275,8 @@ export class SimulatedCluster {
 type Hooks = Required<Pick<Invariant, 'stepped' | 'sent' | 'persisted' | 'applied' | 'changed' | 'installed'>>
 
 /**
- * Mostly fast tables with occasional stalls and failed flushes, and chunks small enough that snapshots have
- * several.
+ * Randomly chooses the behaviour of a node's table storage: mostly fast, with occasional stalls and failed flushes. The
+ * chunk size is small, so that a snapshot is sent in several chunks.
  */
 function drawTableFaults(runtime: Runtime, mayFail: boolean): TableFaults {
   const { random } = runtime

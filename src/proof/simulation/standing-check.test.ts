@@ -23,8 +23,8 @@ describe('the standing check', { timeout: 1_800_000 }, () => {
     console.log(describeSeeds(seeds))
     const keeper = new TallyKeeper()
     for (const seed of seeds) keeper.add(standingRun(seed))
-    // If the seeds missed a marked code path, run a few more seeds to tell bad luck from an unreachable path. Skip this
-    // if only a few seeds were selected, because those are not expected to reach every path.
+    // If a code path with a coverage mark was never reached, run a few more seeds to rule out bad luck. Skip this if
+    // the user selected fewer seeds than the default, because full coverage is not expected then.
     const isWhole = seeds.length >= FIXED.length + FRESH
     for (let more = 0; isWhole && more < MORE_MAX && keeper.tally.unreached.length > 0; more++) {
       const [seed] = testSeeds(undefined, [])

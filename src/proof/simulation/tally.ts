@@ -1,7 +1,7 @@
 import { type MarkName, markNames, rareMarks } from '../../foundation/marks.ts'
 import type { SeedReport } from './run-seed.ts'
 
-/** From this many seeds on, rare code paths that no seed reached are reported as unreached too. */
+/** Code paths that are marked as rare are reported as unreached only if at least this many seeds were run. */
 const MANY_SEEDS = 200
 
 export const noFaultCounts: SeedReport['faults'] = {

@@ -3,8 +3,8 @@ import { DureError } from '../../foundation/errors.ts'
 import type { CheckResult } from '../verify/verdict/verdict.ts'
 
 /**
- * The estimated heap that a parsed history needs per byte of its text. With `OWN_BYTES`, Node's own overhead, it sizes
- * the worker's heap limit.
+ * The estimated heap use of a parsed history, in bytes per byte of its text. It is used to compute the worker's heap
+ * limit, to which `OWN_BYTES` is added for Node.js itself.
  */
 const BYTES_PER_TEXT_BYTE = 24
 const OWN_BYTES = 256 << 20
@@ -33,12 +33,12 @@ export interface ThreadRequest {
 }
 
 /**
- * Runs one job on a history in a worker thread, so that Ctrl-C and timers keep working. Resolves with the
- * thread's first message, or with what `spent` returns for the verdict `unknown`. Throws `aborted` if
- * `signal` aborts.
+ * Runs one job on a history in a worker thread, so that Ctrl-C and timers keep working. Resolves with the thread's
+ * first message. Throws `aborted` if `signal` aborts.
  *
- * A searching checker enforces its own budget. If a thread still runs out of memory, only the thread ends,
- * and a thread that runs long past its deadline is terminated.
+ * Checkers normally enforce their own time and memory limits. If the thread nevertheless runs out of memory or far past
+ * its deadline, only the thread is terminated. The promise then resolves with an `unknown` verdict, converted by
+ * `question.spent`.
  */
 export function callThread<Answer>(question: ThreadRequest, signal: AbortSignal): Promise<Answer> {
   const { worker, job, transfer = [], limits, textBytes, spent, graceMs = GRACE_MS } = question

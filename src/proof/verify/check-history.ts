@@ -53,9 +53,11 @@ export function runNamedCheck(history: RecordedHistory, check: NamedCheck, budge
 }
 
 /**
- * Checks a history against the isolation level `consistency`. If none is given, tries the levels from weakest to
- * strongest, and reports the first that does not hold. If no level was given or the result is undecided, the summary
- * also names a level that does hold, if one is known.
+ * Checks a history against the isolation level `consistency`. If that cannot be decided, the summary names a weaker
+ * level that is known to hold, if any.
+ *
+ * Without `consistency`, tries the levels from weakest to strongest. It then reports the first level that is not
+ * satisfied, and names the strongest one that is.
  */
 export function checkLevel(
   history: RecordedHistory | IsolationHistory,

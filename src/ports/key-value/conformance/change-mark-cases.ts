@@ -30,8 +30,8 @@ interface Tracked {
 }
 
 /**
- * Builds a test case that runs on a keyspace with index definitions, so that the engine marks writes to it. The index
- * rows lie outside the case's key prefix, so they are removed afterwards.
+ * Builds a test case that runs on an indexed keyspace, where the engine must mark written rows for reindexing. The
+ * index rows lie outside the case's key prefix, so this wrapper removes them afterwards.
  */
 const tracked = (name: string, run: (tracked: Tracked) => Promise<void>): ConformanceCase => ({
   name,
@@ -94,8 +94,8 @@ export const changeMarkCases: readonly ConformanceCase[] = [
     await store.delete(other)
     expectEqual((await store.get(neighbour.mark(one))).exists, false, 'whether another keyspace has a mark')
     await store.delete(keys.definitions)
-    // Send the puts concurrently, so that an engine may apply them in one batch, in the middle of which the keyspace
-    // gets its index definitions. Only rows written after the definitions must be marked.
+    // Send the row puts concurrently with the put of the index definitions, so that an engine can apply them all in one
+    // batch. Even within a batch, a row must be marked for reindexing only if it was written after the definitions.
     const [, before, defined, after] = await Promise.all(
       [other, key('a'), keys.definitions, key('b')].map((each) => store.put(each, one)),
     )

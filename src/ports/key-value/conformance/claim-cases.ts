@@ -91,7 +91,7 @@ const rowsOf = async (context: ConformanceContext, store: KeyValueStore, name = 
 const numbered = (count: number, first = 0): string[] =>
   Array.from({ length: count }, (_, i) => `a/${String(first + i).padStart(3, '0')}`)
 
-/** These cases call `claimRows`, so they test a store's own `claim`, or else its emulation on that store. */
+/** Conformance cases for `claim`. If a store does not implement `claim`, they test the emulation in `claimRows`. */
 export const claimCases: readonly ConformanceCase[] = [
   {
     name: 'a claim returns the first row, and moves it with its label to a new version',

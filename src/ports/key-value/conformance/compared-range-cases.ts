@@ -16,7 +16,10 @@ const guarantee = 'commit: a compared range contains exactly the rows that were 
 
 type Key = (name: string) => Uint8Array
 
-/** Reads a range with the rows a, b and c, runs a concurrent change, and writes `guarded` if the range is unchanged. */
+/**
+ * Reads a range with the rows a, b and c, and calls `happens` to simulate a concurrent writer. Then commits a write on
+ * condition that the range is unchanged, and returns whether the commit succeeded.
+ */
 async function commitAfter(
   context: ConformanceContext,
   happens: (store: KeyValueStore, key: Key) => Promise<unknown>,

@@ -17,7 +17,10 @@ import { eventually, expectLived, retryWithLongerTtl, Watcher } from './waiting.
 const CALL_MS = 20_000
 const TTL_MS = 5_000
 
-/** Guarantees that must also hold under faults. Each case keeps running while the context injects one. */
+/**
+ * Conformance cases for guarantees that must hold under faults. Each case keeps using the store while a fault is
+ * injected.
+ */
 export const faultCases: readonly ConformanceCase[] = [
   {
     name: 'a commit that is retried until it gets a response applies once, despite a fault',

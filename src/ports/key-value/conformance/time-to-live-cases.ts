@@ -18,7 +18,10 @@ const two = utf8('2')
 const expires = 'put: expires after ttlMs, never earlier'
 const needs = ['leases'] as const
 
-/** The time to live of the values in these cases. It is whole seconds, because an engine may round to them. */
+/**
+ * The time to live of the values in these cases. It is a whole number of seconds, because some engines round TTLs to
+ * seconds.
+ */
 const TTL_MS = 2_000
 
 export const timeToLiveCases: readonly ConformanceCase[] = [

@@ -56,8 +56,8 @@ export function expectLived(what: string, livedMs: number, ttlMs: number): void 
 }
 
 /**
- * Wraps a test case that must renew a lease or read a value before it expires. A busy machine can miss a short time to
- * live, so a failed case is retried once with a longer one. A faulty engine fails both attempts.
+ * Wraps a test case so that, if it fails, it is retried once with a longer time to live (TTL). On a busy machine, a
+ * short TTL can expire before the case has renewed its lease or read its value. A faulty engine fails both attempts.
  */
 export const retryWithLongerTtl =
   (ttlMs: number, run: (context: ConformanceContext, ttlMs: number) => Promise<void>) =>

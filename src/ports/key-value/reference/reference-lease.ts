@@ -57,8 +57,8 @@ export class ReferenceLease implements Lease {
   }
 
   /**
-   * Undoes `pin`, so that the lease expires one TTL from now. Pass `hasEnded` if the holder's process has crashed,
-   * which also aborts the lease's signal. If the holder is only paused, the signal does not abort.
+   * Stops keeping a pinned lease alive, so that it expires one TTL from now. `hasEnded` is true if the holder's process
+   * has crashed, and false if it is only paused. Only a crash aborts the lease's signal here.
    */
   unpin(hasEnded: boolean): void {
     this.#model.renew(this.id)

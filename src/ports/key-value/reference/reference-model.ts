@@ -84,7 +84,7 @@ export class ReferenceModel {
     return { exists: true, value: row.value.slice(), version: row.version }
   }
 
-  /** Returns a snapshot of the rows with `from` <= key < `to`. With `limit`, only the first ones, or the last ones if `reverse`. */
+  /** Returns copies of up to `limit` rows of the range, in ascending key order, or descending if `reverse` is set. */
   rows(range: KeyRange, { limit, reverse }: Pick<RangeOptions, 'limit' | 'reverse'> = {}): StoredRow[] {
     this.#expireDue()
     const inside = this.#inside(range)
@@ -320,7 +320,7 @@ export class ReferenceModel {
     this.#expireBy(this.#expiring()[0]?.dueMs ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Makes sure that expiry is processed at this time, or earlier. */
+  /** Schedules an expiry check at `dueMs`, unless an earlier check is already scheduled. */
   #expireBy(dueMs: number): void {
     if (dueMs >= this.#nextDueMs) return
     this.#nextDueMs = dueMs

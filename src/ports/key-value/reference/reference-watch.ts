@@ -10,7 +10,7 @@ export class ReferenceWatch implements Watch {
   readonly #model: ReferenceModel
   readonly #range: KeyRange
   #position: ChangePosition | undefined
-  /** Set once the watch has ended. `error`, if defined, is thrown by the loop. */
+  /** Set once the watch has ended. If `error` is defined, the watch's iterator throws it. */
   #end: { readonly error: unknown } | undefined
   readonly #signal: AbortSignal | undefined
   readonly #stopListening: () => void

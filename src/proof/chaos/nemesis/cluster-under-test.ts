@@ -10,7 +10,10 @@ export interface ClusterUnderTest {
   leader(): Promise<string | undefined>
   /** Kills a node immediately, as a power failure would. */
   kill(node: string): Promise<void>
-  /** Restarts a killed node. Resolves once it serves requests, or is as ready as it can be. */
+  /**
+   * Restarts a killed node, and waits until it serves requests. The wait may end sooner if another fault keeps the node
+   * from serving.
+   */
   start(node: string): Promise<void>
   /** Freezes a node, which keeps its memory and connections. */
   pause(node: string): Promise<void>

@@ -15,7 +15,10 @@ export interface Victims {
 export interface Fault {
   /** Describes the affected nodes for reports, for example `3` for one node or `1,2 | 3,4,5` for a partition. */
   readonly described: string
-  /** Set if part of the fault could not be injected. `undo` reverts the rest. */
+  /**
+   * Set if the fault could not be injected completely. `undo` must still be called, to revert the part that took
+   * effect.
+   */
   readonly error?: string
   undo(): Promise<void>
 }
@@ -129,8 +132,8 @@ async function disturb(cluster: ClusterUnderTest, random: Random, victims: Victi
     drawn.filter((each) => Object.keys(each).every(can)),
     random,
   )
-  // Choose the nodes whose messages are disturbed. If none is available, because all are dead or paused, disturb all
-  // nodes; that takes effect when they return.
+  // Choose the nodes whose messages get the packet fault. If all nodes are dead or paused, apply the fault to all of
+  // them, so that it takes effect once they run again.
   const chosen = can('nodes') ? await choose(cluster, random, victims) : []
   const isForAll = chosen.length === 0 || chosen.length === cluster.nodes.length
   return begun(

@@ -29,7 +29,7 @@ export interface Partition {
 }
 
 /**
- * Generates the cuts of a shape, with nodes in random positions. `first`, if given, is on the smaller side.
+ * Generates a random network partition of the given shape. The node `first`, if given, is put on the smaller side.
  *
  * ```ts
  * drawPartition('halves', ['1', '2', '3', '4', '5'], random).described // '2,4 | 1,3,5'

@@ -12,8 +12,8 @@ const LIVES = 5
 const SEGMENT_BYTES = 8_192
 const EARLY_STEPS = 12
 /**
- * The probability that the node, after finishing its appends, also writes the divergence marker: a file that records
- * that its data differs from that of the other members.
+ * The probability that a run ends by writing the divergence marker. A node writes this file when its data differs from
+ * that of the other members.
  */
 const DIFFERENT_SHARE = 0.3
 const owner = { clusterId: 'crash', nodeId: nodeId(1) }
@@ -35,8 +35,8 @@ export interface CrashCyclesReport {
   /** Describes the data that was lost, or why the node refused to start; undefined if neither happened. */
   readonly lost: string | undefined
   /**
-   * Describes the first synced write of log records to a file that still held older unsynced data; undefined if there
-   * was none. Such a write may have to flush the older data too.
+   * Describes the first time that log records were synced to a file which still held older unsynced data; undefined if
+   * that never happened. The test rejects this, because flushing the older data could delay the log write.
    */
   readonly carried: string | undefined
 }
@@ -90,8 +90,8 @@ const drawLife = (random: SeededRandom): Life => ({
 class StoredNode {
   readonly #random: SeededRandom
   /**
-   * Whether the node has ever started. From then on it must never be refused with the error `forgotten` (its data is
-   * missing).
+   * Whether the node has ever started successfully. If so, no later start may fail with `forgotten`, the error for a
+   * node that has lost its data.
    */
   #hasStarted = false
   /** Whether the node was ever told that it owns the data directory. That ownership must survive every later crash. */
@@ -102,8 +102,8 @@ class StoredNode {
    */
   #isDifferent: 'no' | 'perhaps' | 'yes' = 'no'
   /**
-   * The log's expected state after each appended record. Recovery must find one of the states from the index `#sure`
-   * on, because the records up to that index are known to be durable.
+   * The log's expected state after each appended record. `#states[#sure]` is the latest state known to be durable, so
+   * recovery must find that state or a later one.
    */
   #states: State[] = [new Map()]
   #sure = 0

@@ -19,9 +19,9 @@ type Node = CrashFile | CrashDirectory
 export type Crash = 'kill' | 'power'
 
 /**
- * An in-memory disk for a program that is repeatedly killed or loses power at a chosen step. Unlike the simulator's
- * disk, it distinguishes a kill from a power loss, makes directory entries durable in any order, and treats directories
- * as entries too. It allows everything that POSIX allows to go wrong.
+ * An in-memory disk for crash tests, which kills the program or cuts the power after a chosen number of operations. It
+ * can lose anything that POSIX does not guarantee to be durable. Unlike the simulator's disk, it distinguishes a kill
+ * from a power loss, persists directory entries in any order, and can lose whole unsynced directories.
  */
 export class CrashDisk {
   readonly #random: SeededRandom

@@ -35,7 +35,10 @@ export class CrashFile {
     this.#seen = resized(this.#seen, size)
   }
 
-  /** Syncs all sectors to disk or, with `life`, only those that this run of the process wrote. */
+  /**
+   * Syncs the file's sectors to disk. `life` is the number of one run of the process; if it is given, only the sectors
+   * written in that run are synced.
+   */
   sync(life?: number): void {
     for (const [at, writer] of this.#unsynced) {
       if (life !== undefined && writer !== life) continue

@@ -1,7 +1,10 @@
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 import { refuseFaults, withoutFaults } from './without-faults.ts'
 
-/** Starts a local etcd that accepts faults, or connects to an existing one, which is tested without faults. */
+/**
+ * Opens etcd as the engine under test. By default it starts a local cluster that supports fault injection. Given
+ * `endpoints`, it connects to that cluster and injects no faults.
+ */
 export async function openEtcd(options: EngineOptions): Promise<TestedEngine> {
   const { endpoints, faultKinds, workers } = options
   if (endpoints === undefined) {

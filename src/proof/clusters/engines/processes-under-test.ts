@@ -16,7 +16,8 @@ import { waitFor } from '../wait-for.ts'
  */
 const LEADER_TIMEOUT_MS = 500
 /**
- * How long removing and adding a member may take. Other faults may be active, so both are retried until these timeouts.
+ * Timeouts for removing and for adding a member. Other active faults can make a membership change fail, so it is
+ * retried until its timeout.
  */
 const REMOVE_TIMEOUT_MS = 10_000
 const ADD_TIMEOUT_MS = 60_000

@@ -15,7 +15,7 @@ import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 const COLUMNS = '(name varchar(200) primary key, value text not null, version int not null)'
 const TIMEOUT_MS = 5_000
 
-/** A table, as one process of an application uses it. */
+/** One simulated application process's client for the test table. */
 interface Table {
   read(name: string): Promise<Readonly<Record<string, unknown>> | undefined>
   /** Returns the row's new version. */

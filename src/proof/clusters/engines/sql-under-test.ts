@@ -89,8 +89,8 @@ export function sqlUnderTest(
 }
 
 /**
- * Returns a function that fails over as a failover tool would: it kills or stops the primary, and promotes a replica.
- * With `kill`, data may be lost unless commits wait for a replica.
+ * Returns a function that performs a failover: it kills or stops the primary, as `end` says, and promotes a replica.
+ * Killing the primary can lose data unless replication is synchronous.
  */
 export const replacingPostgres =
   (servers: TestPostgres, end: 'kill' | 'stop'): ReplacePrimary =>

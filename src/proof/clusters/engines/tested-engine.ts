@@ -27,7 +27,10 @@ export interface EngineOptions {
 
 /** A cluster under test, and the clients (stores) that connect to it. */
 export interface TestedEngine {
-  /** The interface for injecting faults. It supports either the kinds of faults that were requested, or none. */
+  /**
+   * The interface for injecting faults. It supports all the requested kinds of faults, or none if the test did not
+   * start the cluster.
+   */
   readonly cluster: ClusterUnderTest
   /** Returns the store that a worker uses. The same worker always gets the same store. */
   storeOf(worker: number): KeyValueStore

@@ -18,7 +18,10 @@ import { type MemberStatus, memberStatus } from './member-status.ts'
 import { PeerProxy } from './peer-proxy.ts'
 
 const START_TIMEOUT_MS = 30_000
-/** How long to wait for a restarted node to serve requests. It may never do so, if the cluster has no majority. */
+/**
+ * How long to wait for a restarted node to serve requests. The wait is short because a node may not serve at all while
+ * the cluster has no majority.
+ */
 const RETURN_TIMEOUT_MS = 5_000
 const STATUS_TIMEOUT_MS = 500
 
@@ -37,7 +40,9 @@ interface Member {
   readonly process: OwnedProcess
 }
 
-/** The path of the installed etcd. `ETCD` overrides it. */
+/**
+ * Returns the path of the etcd binary: the environment variable `ETCD` if it is set, or else the first match on PATH.
+ */
 function findEtcd(): string | undefined {
   const named = process.env.ETCD
   if (named !== undefined) return named

@@ -6,8 +6,8 @@ import type { EngineOptions, TestedEngine } from '../engines/tested-engine.ts'
 import { LocalEtcd } from './local-etcd.ts'
 
 /**
- * Starts a local etcd on loopback, with clients. Every second worker is pinned to one member, so that a
- * lagging member also receives requests. The others fail over.
+ * Starts a local etcd cluster on loopback, and opens a client for each test worker. Half of the clients are pinned to a
+ * single member, so that lagging members also receive requests. The other clients fail over between members.
  */
 export async function openLocalEtcd(options: EngineOptions): Promise<TestedEngine> {
   const { nodes, workers, faultKinds, directory, random, onSurprise } = options

@@ -54,8 +54,8 @@ export class PeerProxy implements AsyncDisposable {
     const finder = new SenderFinder()
     let memberId: string | undefined
     /**
-     * Builds the link state for one direction of the connection. Partitions apply only once a request header has
-     * identified the connecting member. Before that, the connection carries no Raft traffic.
+     * Returns the simulated faults for one direction of this connection. No partition applies until a request header
+     * has identified the connecting member. That is safe because every Raft request has this header.
      */
     const way = (isTowards: boolean) => {
       const ends = (): readonly [from: string, to: string] | undefined => {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 
-/** The current state of one direction between two sockets. */
+/** The simulated faults that currently apply to one direction of a connection. */
 export interface LinkState {
   isCut(): boolean
   /** The delay of the bytes that are sent now. */

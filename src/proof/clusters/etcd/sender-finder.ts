@@ -1,13 +1,13 @@
 const HEADER = /\r\nx-server-from: *([0-9a-f]+) *\r\n/i
 /**
- * How many bytes at the end of a chunk are kept, so that a header split across two chunks is still found. It exceeds
- * the length of the sender header and its value.
+ * An upper bound on the length of the `x-server-from` header line. This many bytes are kept from the end of each chunk,
+ * so that a header split across two chunks is still found.
  */
 const HEADER_BYTES_MAX = 64
 
 /**
  * Identifies the etcd member that opened a peer connection. All members dial the same address, but every Raft
- * request names its sender in a header. A connection may start with probes or version requests, which do not.
+ * request names its sender in a header. A connection may start with probes or version requests, which lack the header.
  *
  * ```ts
  * const finder = new SenderFinder()

@@ -13,7 +13,7 @@ import { waitFor } from '../wait-for.ts'
 
 const START_MS = 60_000
 const REPLICAS_MAX = 8
-/** Debian's locations of the server, which are not on every user's PATH. */
+/** The directories in which Debian installs the MariaDB server. They are not on every user's PATH. */
 const PLACES = ['/usr/sbin', '/usr/local/sbin']
 /**
  * The SQL that creates the test's database and user. Each server runs it with binary logging off, so that no replica
@@ -165,8 +165,8 @@ export class TestMariadb implements AsyncDisposable {
   }
 
   /**
-   * Makes this server the primary. A former primary that is still running first replicates all its data, and
-   * then becomes a replica.
+   * Makes this server the primary. If the old primary is still running, this server first catches up with it, and the
+   * old primary then becomes a replica.
    */
   async promote(node: string): Promise<void> {
     const before = this.#leader

@@ -174,7 +174,8 @@ export class TestPostgres implements AsyncDisposable {
 
   async kill(node: string): Promise<void> {
     const { process } = this.#server(node)
-    // Kill the backends too, or they would outlive the server and keep responding.
+    // Also kill PostgreSQL's per-connection backend processes, which would otherwise outlive the server and keep
+    // responding.
     this.#signal(node, 'SIGSTOP')
     this.#signal(node, 'SIGKILL')
     await process.kill()
@@ -201,8 +202,8 @@ export class TestPostgres implements AsyncDisposable {
   }
 
   /**
-   * Rebuilds a server from a backup of the primary. A killed primary needs this if it has writes that its successor
-   * lacks, because it then cannot become that successor's replica.
+   * Rebuilds a server from a backup of the current primary. Use this after a failover if the old primary has writes
+   * that the new one lacks, because those writes keep it from rejoining as a replica.
    */
   async rebuild(node: string): Promise<void> {
     const { data, port } = this.#server(node)
@@ -292,8 +293,8 @@ export class TestPostgres implements AsyncDisposable {
         // The process has already exited.
       }
     }
-    // Signal the parent first, so that it spawns no more children. SIGKILL is the exception: the children of a dead
-    // parent cannot be listed, so the method `kill` ends the parent afterwards.
+    // Signal the parent first, so that it spawns no more children. Skip the parent for SIGKILL, because a dead parent's
+    // children cannot be listed; `kill()` kills the parent after this method returns.
     if (signal !== 'SIGKILL') send(pid)
     const path = `/proc/${pid}/task/${pid}/children`
     const children = existsSync(path) ? readFileSync(path, 'utf8') : ''

@@ -61,14 +61,14 @@ interface Member {
 const uncut: Cuts = { block: [], deaf_to: [], mute_to: [] }
 
 /**
- * Real nodes: processes of the current Node on free ports of loopback, with their data in a directory of their own.
+ * A cluster whose nodes are real Node.js processes on free loopback ports, each with its own data directory.
  *
  * ```ts
  * await using cluster = await ProcessCluster.start({ nodeCount: 3 })
  * await cluster.kill(await cluster.leader())
  * ```
  *
- * Leaving the scope kills what runs and removes the data.
+ * Disposing of the cluster kills its processes and removes their data.
  */
 export class ProcessCluster implements AsyncDisposable {
   readonly #options: ProcessClusterOptions
@@ -161,7 +161,7 @@ export class ProcessCluster implements AsyncDisposable {
     if (this.#cuts.has(node) || isDisturbed) await this.#applyFaults(node)
   }
 
-  /** Gives the node another peer port from its next start, without informing the other nodes. */
+  /** Assigns the node a new peer port, which it uses after its next restart. The other nodes are not informed. */
   async move(node: number): Promise<void> {
     const [port] = await freePorts(1)
     this.#members.set(node, { ...this.#member(node), address: `127.0.0.1:${port}` })
@@ -255,7 +255,7 @@ export class ProcessCluster implements AsyncDisposable {
       .join('\n\n')
   }
 
-  /** The leader of the latest term among the responding nodes. Waits until there is one. */
+  /** Waits for a leader and returns it. If several nodes claim to lead, returns the one with the highest term. */
   leader(among: readonly number[] = this.nodes, timeoutMs = WAIT_MS_MAX): Promise<number> {
     return waitFor('a leader', timeoutMs, async () => {
       const running = among.filter((node) => this.isRunning(node))
@@ -325,7 +325,7 @@ export class ProcessCluster implements AsyncDisposable {
     await this.#applyToAll()
   }
 
-  /** Degrades the outgoing messages of these nodes, or of all nodes; see `peers` of `/v1/faults`. */
+  /** Injects faults into the messages that `nodes` (default all) send. `peerFaults` is `peers` in `/v1/faults`. */
   async disturb(peerFaults: Readonly<Record<string, number>>, nodes?: readonly number[]): Promise<void> {
     this.#peerFaults = peerFaults
     this.#disturbed = nodes
@@ -353,7 +353,7 @@ export class ProcessCluster implements AsyncDisposable {
     return connectRemote({ addresses: [this.#member(node).address], clusterId, tls, pinned: true })
   }
 
-  /** Resolves once all nodes report the same applied index, which needs a moment without writes. */
+  /** Waits until all nodes report the same applied log index. They can do so only during a pause in writes. */
   async agreed(): Promise<void> {
     await waitFor('all nodes to have applied the same', WAIT_MS_MAX, async () => {
       const statuses = await Promise.all(this.nodes.map((node) => this.status(node)))

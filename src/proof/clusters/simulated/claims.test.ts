@@ -6,7 +6,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { testCluster } from '../start-test-cluster.ts'
 
-/** Long enough for a new cluster to raise its protocol version. */
+/** How long to wait for a new cluster to upgrade to the newest protocol version. */
 const RAISE_MS = 3_000
 
 const request = (limit: number, space = 'jobs'): ClaimRequest => ({
@@ -122,8 +122,8 @@ test('ranges truncate values on request, and those that end at their limit hold 
     await enqueue(store, ['first', 'second', 'third'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 2, pageSize: 2 })).toEqual(['fi', 'se', 'th'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 0, reverse: true, limit: 2 })).toEqual(['', ''])
-    // These 200 one-row reads must not keep snapshots open. A node holds at most 64 snapshots and tells further readers
-    // to retry after 250 ms, which would exceed this timeout.
+    // Check that one-row reads do not keep snapshots open. If they did, these 200 reads would exceed the node's limit
+    // of 64 snapshots, and the 250 ms retry delay would exceed their 200 ms timeout.
     const pages = await Promise.all(
       numbers(200).map(() => read(store, 'jobs\0', { limit: 1, timeoutMs: 200 })),
     )

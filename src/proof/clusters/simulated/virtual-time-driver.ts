@@ -2,8 +2,8 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 
 /**
- * Virtual time stops advancing once no call has started or ended for this long. Otherwise a call that never ends, such
- * as a watch of keys that never change, would advance it forever.
+ * The inactivity limit: virtual time stops if no call into the simulation has started or ended for this long. Without
+ * the limit, a call that never ends, such as a watch of idle keys, would keep the simulation running forever.
  */
 const QUIET_MS_MAX = 10 * 60_000
 const SLICE_MS = 1_000
@@ -18,8 +18,8 @@ export class VirtualTimeDriver {
   readonly #waiting = new Set<(reason: unknown) => void>()
   #isRunning = false
   /**
-   * When the longest pending sleep ends. Time before that does not count as inactivity towards the limit
-   * `QUIET_MS_MAX`.
+   * The virtual time at which the last pending `sleep` ends. The inactivity limit (`QUIET_MS_MAX`) starts counting only
+   * after this time.
    */
   #sleepsUntilMs = 0
   /** When a call last started or ended. */
@@ -58,7 +58,7 @@ export class VirtualTimeDriver {
     })
   }
 
-  /** Resolves after `delayMs` of virtual time, however long that is. */
+  /** Resolves after `delayMs` of virtual time. A sleep is exempt from the inactivity limit `QUIET_MS_MAX`. */
   sleep(delayMs: number): Promise<void> {
     const slept = new Promise<void>((resolve) => void this.#world.after(delayMs, resolve))
     this.#sleepsUntilMs = Math.max(this.#sleepsUntilMs, this.#world.nowMs + delayMs)

@@ -81,7 +81,10 @@ export class MessageStreamNetwork implements Network {
 
   setPeers(): void {}
 
-  /** A peer counts as reachable once it has been heard from, because the stream never reports a disconnect. */
+  /**
+   * Returns true once any message has arrived from the peer. The result never reverts to false, because the message
+   * stream does not report disconnects.
+   */
   isReachable(to: Endpoint): boolean {
     return this.#lives.has(this.#options.nodes[to - 1] ?? '')
   }

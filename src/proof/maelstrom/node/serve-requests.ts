@@ -6,7 +6,10 @@ import { type Row, Rows, type RowValue } from '../../workloads/rows.ts'
 import type { Body } from '../protocol/message.ts'
 import { keyValueStep, refuse } from '../services/key-value-request.ts'
 
-/** Timeout for the store calls that serve a request. Maelstrom's clients have stopped waiting by then. */
+/**
+ * Timeout for the store calls that serve a request. A longer one would not help, because Maelstrom's client would
+ * already have timed out.
+ */
 const REQUEST_TIMEOUT_MS = 5_000
 /** The maximum attempts of a transaction that has conflicts. */
 const ATTEMPTS_MAX = 5
@@ -92,8 +95,8 @@ async function serveTransaction(rows: Rows, body: Body): Promise<Body> {
 const nameOf = (key: unknown): string => `key/${structuralKey(key)}`
 
 /**
- * Encodes a value as a JSON string for storage. A plain `null` could not be stored, because a null row means that the
- * key is absent.
+ * Encodes a value as a JSON string for storage. This keeps a stored `null` distinct from an absent key, which is read
+ * as a null row.
  */
 const packed = (value: unknown): RowValue => JSON.stringify(value ?? null)
 const unpacked = (row: RowValue): { readonly value: unknown } | undefined =>

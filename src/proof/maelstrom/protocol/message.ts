@@ -27,8 +27,8 @@ export interface Body {
 }
 
 /**
- * Looks up the names on the network, to validate the `src` of a message. `src` need not be the node that wrote the
- * message, because a node may forward a message with its original `src`.
+ * Reports which nodes and clients exist, so that a message's `src` field can be validated. `src` may name a sender
+ * other than the node that wrote the message, because a forwarded message keeps its original `src`.
  */
 export interface Senders {
   knows(name: string): boolean
@@ -61,7 +61,7 @@ export function parseMessage(line: string, node: string, senders: Senders): Mess
 function wrongSource(src: string, node: string, isAnswer: boolean, senders: Senders): string | undefined {
   if (src === node) return undefined
   if (!senders.knows(src)) return `"src" is ${JSON.stringify(src)}, and no node or client has that name`
-  // The most common mistake is a response that still has the "src" of its request.
+  // Detect a common bug in tested programs: copying the request's "src" into the response.
   if (isAnswer && senders.isClient(src))
     return `"src" is ${JSON.stringify(src)}, a client, and clients send no responses`
   return undefined

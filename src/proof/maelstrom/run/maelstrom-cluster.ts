@@ -70,7 +70,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     }
   }
 
-  /** Resolves when every node is initialized, or was reported to `onProblem`. */
+  /** Starts all nodes. Resolves when each one has either initialized or had its failure reported to `onProblem`. */
   async startAll(): Promise<void> {
     await Promise.allSettled(this.nodes.map((node) => this.start(node)))
   }
@@ -141,8 +141,8 @@ export class MaelstromCluster implements ClusterUnderTest {
   #deliver(node: string, message: Message): void {
     const life = this.#running.get(node)
     if (life === undefined) return
-    // Record that the node has been sent `init` (phase `told`), which is always the first message from the setup client
-    // (`#greeter`).
+    // The first message from the setup client (`#greeter`) is always `init`. The phase `told` records that the node has
+    // been sent it.
     if (life.phase === 'started' && message.src === this.#greeter.name) life.phase = 'told'
     if (this.#reaches(message.src, life)) life.launched.write(JSON.stringify(message))
   }

@@ -7,8 +7,8 @@ import type { NodeProblem } from './maelstrom-cluster.ts'
 import { availabilityOf, verdictOf } from './verdict.ts'
 
 /**
- * Checks the history of a recorded Maelstrom test again. Returns the check result, and in `atLeast` the minimum number
- * of acknowledged calls per function for a conclusive verdict.
+ * Checks the history of a recorded Maelstrom test again. Besides the result, it returns `atLeast`: how many calls of
+ * each operation type must have been acknowledged for the result to be conclusive.
  */
 export function recheckPrograms(
   { workload: { name }, nodes, maelstrom }: TestSetup,

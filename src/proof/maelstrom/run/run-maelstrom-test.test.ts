@@ -236,8 +236,8 @@ describe('a test', () => {
 
   it('counts messages and calls', async () => {
     const { messages, calls, messagesPerCall } = await stagedTest(proxy, { workload: linKv })
-    // Each call takes two client messages (request and response), and two more to forward it to the service. The `init`
-    // exchange adds two client messages for each of the 5 nodes.
+    // Each call takes a request and a response between client and node, and another pair between node and service.
+    // `init` adds two client messages for each of the 5 nodes.
     expect(messages.clients.sent).toBe(2 * countOf(calls) + 2 * 5)
     expect(messages.servers.sent).toBe(2 * countOf(calls))
     expect(messagesPerCall!.servers).toBe(2)

@@ -86,8 +86,8 @@ export interface MaelstromRun {
    */
   readonly finalFrom: number | undefined
   /**
-   * If the reads at the end of the run did not complete, a sentence that explains which state is unknown. Otherwise
-   * undefined.
+   * A message for the report if the final state could not be read completely, for example because a node did not
+   * respond. Otherwise undefined.
    */
   readonly unfinished: string | undefined
 }

@@ -11,8 +11,8 @@ export interface Availability {
 }
 
 /**
- * The verdict of a Maelstrom test: that of its check, unless a program violated the protocol or too few calls were
- * acknowledged.
+ * Returns the final result of a Maelstrom test. It is invalid if a program violated the protocol or too few calls were
+ * acknowledged. Otherwise it is `result`, the outcome of checking the history.
  *
  * ```ts
  * verdictOf(plan.check(history, { finalFrom }), problems, availabilityOf(history, 0.99))

@@ -14,9 +14,9 @@ const STATES_MAX = 32
  * The `seq-kv` service: a sequentially consistent store. All requests have one total order. A client may lag behind the
  * others, but never goes back in that order.
  *
- * Each request is first tried on a random recent state, no older than the last state that its client saw. If the
- * request would change that state, it is applied to the newest state instead. Otherwise the random state serves it. So
- * a write of the value that the key already had in that state does not bring the client up to date.
+ * To simulate lag, each request is first tried on a random recent snapshot, no older than the last one that its client
+ * saw. If the request changes nothing there, that snapshot provides the response. This applies to reads, and to writes
+ * of the value that the key already has in the snapshot. Any other request is applied to the newest state.
  */
 export class SequentialStore implements Service {
   readonly #random: Random

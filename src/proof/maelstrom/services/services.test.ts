@@ -69,7 +69,7 @@ describe('seq-kv', () => {
 })
 
 describe('seq-kv, asked for what changes nothing', () => {
-  /** The distinct outcomes over many random seeds. */
+  /** Runs `play` on a new store for each of 50 random seeds, and returns the set of its results. */
   const outcomes = (play: (store: SequentialStore) => unknown) =>
     new Set(Array.from({ length: 50 }, (_, seed) => play(new SequentialStore(new SeededRandom(seed)))))
 

@@ -7,7 +7,7 @@ import { broadcast, gSet } from './sets.ts'
 import { txnListAppend, txnRwRegister } from './transactions.ts'
 import { uniqueIds } from './unique-ids.ts'
 
-/** The workloads, in the suggested learning order. */
+/** All Maelstrom workloads, in the order in which a learner should implement them. */
 export const maelstromWorkloads: readonly MaelstromWorkload[] = [
   echo,
   uniqueIds,

@@ -25,8 +25,8 @@ const committedRpc = rpc(
 const KEYS = 4
 const MESSAGES_PER_KEY_MAX = 256
 /**
- * The polls at the end of a run stop after this long without a new message. Otherwise they would never end for a
- * program that lost data. A program that is only slow still returns new messages within this time.
+ * How long the final polls of a run continue without receiving a new message. Without this limit, they would wait
+ * forever for a message that the program has lost. The limit is long enough for a program that is merely slow.
  */
 const WITHOUT_NEWS_MS_MAX = 10_000
 
@@ -125,12 +125,11 @@ function startWithAssign(keys: LogKeys, load: Generator): Generator {
 }
 
 /**
- * Whether the final polls went on long enough for missing messages to count as lost: some client's polls kept returning
- * nothing for at least half of `WITHOUT_NEWS_MS_MAX`. The result does not matter if a client reached the end of every
- * log, because no message is missing then.
+ * Whether the final polls waited long enough to conclude that any missing messages are lost. That is the case if one
+ * client's last polls were all empty for at least half of `WITHOUT_NEWS_MS_MAX`.
  */
 function isPolledOut({ events }: RecordedHistory, finalFrom = Number.POSITIVE_INFINITY): boolean {
-  /** For each process, the interval in which its last polls returned no messages. */
+  /** For each client process, the start and end times of its latest streak of empty polls. */
   const empty = new Map<HistoryEvent['process'], { readonly fromNs: number; toNs: number }>()
   for (const { process, type, f, value, timeNs = 0 } of events.slice(Math.min(finalFrom, events.length))) {
     if (f !== 'poll' || type !== 'ok') continue
@@ -208,7 +207,7 @@ class LogClient implements WorkloadClient {
     return [...ends].every(([key, end]) => (this.#offsets.get(key) ?? 0) > end)
   }
 
-  /** The client's progress, which increases as it polls messages. */
+  /** The sum of the client's offsets in all its logs. It grows whenever a poll returns new messages. */
   get position(): number {
     let sum = 0
     for (const offset of this.#offsets.values()) sum += offset

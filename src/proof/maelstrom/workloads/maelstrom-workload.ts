@@ -51,11 +51,11 @@ export interface MaelstromPlan {
   open(call: NodeCall, node: string, worker: number): WorkloadClient
   check(history: RecordedHistory, options: PlanCheckOptions): CheckResult
   /**
-   * Called after the final reads. Returns a sentence that explains which final state is unknown, such as that of nodes
-   * that did not respond, or undefined if the reads completed.
+   * Returns a message for the report if the final reads did not complete, for example one that names the nodes that did
+   * not respond. Otherwise returns undefined.
    */
   unfinished?(): string | undefined
-  /** The minimum number of acknowledged calls per function for a conclusive result. */
+  /** For each operation type, such as `read`, how many calls must be acknowledged for the result to be conclusive. */
   readonly atLeast: Readonly<Record<string, number>>
 }
 
@@ -78,8 +78,9 @@ export type NodeCall = <Reply>(rpc: Rpc<Reply>, body: Readonly<Record<string, un
 export type ReadFunctions = readonly string[]
 
 /**
- * Creates a stateless workload client from `invoke`. An `RpcError` is recorded as a failure if its error code is
- * definite or the operation is in `reads`, and otherwise as an unknown outcome.
+ * Creates a stateless workload client from `invoke`. An `RpcError` is recorded as a failure if the request certainly
+ * had no effect: either its error code says so, or the operation is listed in `reads`. Any other `RpcError` is recorded
+ * as an unknown outcome.
  */
 export function client(
   reads: ReadFunctions,

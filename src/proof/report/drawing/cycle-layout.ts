@@ -51,7 +51,8 @@ function placesOf(count: number): { readonly column: number; readonly row: numbe
   return Array.from({ length: count }, (_, i) => {
     if (i === 0) return { column: 0, row: left === 1 ? (right - 1) / 2 : 0 }
     if (i <= right) return { column: 1, row: i - 1 }
-    // The left column runs upwards, with its lowest box beside the lowest of the right column.
+    // Place the remaining boxes in the left column from bottom to top, starting level with the bottom of the right
+    // column.
     return { column: 0, row: ((right - 1) * (count - i)) / (left - 1) }
   })
 }

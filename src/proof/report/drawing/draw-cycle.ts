@@ -12,8 +12,8 @@ const STEPS_WIDTH = 30
 export const CYCLE_EDGES_MAX = 10
 
 /**
- * Draws a dependency cycle, with a box for each transaction and an arrow to the one that must follow it. Each arrow has
- * the number of the sentence that explains it.
+ * Draws a dependency cycle. Each transaction is a box, with an arrow to the transaction that must come after it. The
+ * arrows are numbered to match the list of explanations next to the drawing.
  */
 export function drawCycle({ edges }: Cycle, transactions: readonly Transaction[]): Html {
   const layout = layOutCycle(edges.length)

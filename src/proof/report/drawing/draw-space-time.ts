@@ -8,7 +8,10 @@ import {
   TOP,
 } from './space-time.ts'
 
-/** Draws operations as bars on the lines of their processes, each linked to the timeline below. */
+/**
+ * Draws a space-time diagram, with a horizontal line for each process and a bar for each operation. Each bar is a link
+ * to that operation in the report's timeline.
+ */
 export function drawSpaceTime(operations: readonly DrawnOperation[]): Html {
   const { width, height, lines, bars, moments } = layOutSpaceTime(operations)
   const foot = height - 8

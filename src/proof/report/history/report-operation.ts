@@ -23,10 +23,10 @@ export interface ReportOperation {
 }
 
 /**
- * The operations of a history in call order.
+ * Pairs the call and completion events of a history into operations, in call order.
  *
- * Unlike the checkers, it tolerates a damaged history: an end without a call is skipped, and a second call of
- * a process leaves the first without an end.
+ * Unlike the checkers, this function tolerates a damaged history. It skips a completion that has no call. If a process
+ * makes a new call before its previous call has completed, the previous call stays incomplete.
  */
 export function reportOperations(events: readonly HistoryEvent[]): ReportOperation[] {
   const operations: Open[] = []

@@ -19,7 +19,10 @@ const CELL = 2
 /** If a panel shows at most this many calls, their points are drawn larger. */
 const DOTS_MAX = 1_500
 
-/** A chart of latency over time, with a panel for each function. Calls are points, and quantiles are lines. */
+/**
+ * A chart of latency over time, with a panel for each operation type. Calls are drawn as points, and the median and p99
+ * as lines.
+ */
 export class LatencyChart {
   readonly surface: Surface
   readonly #run: Run
@@ -118,7 +121,7 @@ export class LatencyChart {
     context.globalAlpha = 1
   }
 
-  /** The calls of a function that started in the visible time range. */
+  /** Returns the rows of the operations of type `f` that started in the visible time range. */
   #shown(f: number): Int32Array {
     const { from } = this.#run.columns
     const { range } = this.#view
@@ -151,7 +154,7 @@ export class LatencyChart {
         const [x, y] = [surface.xOf(line.at[bin]!), this.#yOf(value, top, height)]
         if (isDown) context.lineTo(x, y)
         else context.moveTo(x, y)
-        // An isolated bin is drawn as a short stroke.
+        // If both neighbouring time bins are empty, there is no point to connect to, so draw a short stroke.
         if (!isDown && Number.isNaN(values[bin + 1] ?? Number.NaN)) context.lineTo(x + 3, y)
         isDown = true
       }

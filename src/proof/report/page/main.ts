@@ -23,8 +23,8 @@ interface Chart {
 /** The fraction of the chart's width that an operation's bar takes when the page zooms to that operation. */
 const OPERATION_SHARE = 1 / 12
 /**
- * The minimum width of the selected operation's bar, as a fraction of the chart's width. The zoom range is widened to
- * show the other operations of the same anomaly only if the bar stays at least this wide.
+ * Limits how far the chart zooms out to show all operations of an anomaly: the selected operation's bar must still take
+ * this fraction of the chart's width.
  */
 const OPERATION_SHARE_MIN = 1 / 400
 
@@ -94,7 +94,10 @@ function listenToButtons(view: View): void {
   }
 }
 
-/** Makes a link to an operation work even if it is already the current URL. */
+/**
+ * Handles clicks on links to operations. That includes a link to the current URL, for which the browser fires no
+ * `hashchange` event.
+ */
 function listenToLinks(run: Run, view: View, table: OperationsTable): void {
   addEventListener('hashchange', () => followHash(run, view))
   document.addEventListener('click', (event) => {

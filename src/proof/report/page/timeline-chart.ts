@@ -10,8 +10,8 @@ const HEIGHT_MAX = 560
 const ROW_MAX = 30
 const ROW_MIN = 9
 /**
- * Marks a pixel column of the timeline that holds no operation. A column with several operations takes the color of the
- * one with the highest `importance`.
+ * Very short operations are drawn by pixel column. `EMPTY` marks a column without any. If several operations share a
+ * column, the one with the highest `importance` sets its color.
  */
 const EMPTY = 255
 const importance = [1, 2, 3, 4] as const

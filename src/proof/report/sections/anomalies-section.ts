@@ -14,14 +14,16 @@ import { type Html, html } from '../html/html.ts'
 import { linkEvents } from '../html/link-events.ts'
 import type { ReportSubject } from '../report-subject.ts'
 
-/** The maximum number of collapsed anomalies that get a drawing. The limit keeps the page small. */
+/**
+ * Most anomalies are in a collapsed part of the page. At most this many of those get a drawing, to keep the page small.
+ */
 const DRAWN_MAX = 12
-/** The maximum number of anomalies that start expanded. Only the first anomaly of each kind does. */
+/** The maximum number of anomalies that are expanded when the page loads. At most one of each kind is expanded. */
 const OPEN_MAX = 4
 /** The number of anomalies that are described in words. */
 const TOLD_MAX = 60
 const OPERATIONS_DRAWN_MAX = 12
-/** The number of valid operations that are drawn for context. */
+/** The maximum number of valid operations that are drawn before a linearizability conflict, for context. */
 const CONTEXT_DRAWN_MAX = 5
 const LINKS_MAX = 24
 const FAULTS_TOLD_MAX = 4
@@ -55,8 +57,8 @@ function anomalyCard(subject: ReportSubject, anomaly: Anomaly, place: number): H
     cycle !== undefined
       ? cycleFigure(cycle.cycle, cycle.result, anomaly, subject)
       : html`<div class="explanation">${witness === undefined ? sentences(anomaly, subject) : conflictInWords(witness, subject)}</div>${spaceTimeFigure(operations, witness)}`
-  // Whether the anomaly has a figure of a dependency cycle or a linearizability conflict. If not, the checker's text
-  // output starts expanded, because it may explain more than the operation bars do.
+  // Whether the anomaly has a dedicated drawing of its dependency cycle or linearizability conflict. Without one, the
+  // checker's text output may be the best explanation, so it is shown expanded.
   const isDrawn = cycle !== undefined || witness !== undefined
   return html`<article class="anomaly" id="anomaly-${place + 1}">
 <h3><span class="number">${place + 1}</span>${anomaly.name}</h3>
@@ -68,7 +70,7 @@ ${anomaly.drawing !== undefined && html`<details class="as-text"${isDrawn ? html
 </article>`
 }
 
-/** The faults that were active while the anomaly's operations were open. */
+/** Renders the list of faults that were active while the anomaly's operations were in flight. */
 function meanwhile(spans: readonly FaultSpan[], startMs: number): Html {
   if (spans.length === 0) return html``
   const at = (timeMs: number): string => formatTime((timeMs - startMs) * 1e3, 1e4)
@@ -119,8 +121,8 @@ function spaceTimeFigure(operations: readonly ReportOperation[], witness: Witnes
 }
 
 /**
- * Explains in words which operation cannot be linearized. It omits the longest valid order of operations, which
- * `lastSteps` shows as a table.
+ * Explains in words which operation cannot be linearized. The operations that could be linearized before it are
+ * rendered separately, by `lastSteps`.
  */
 function conflictInWords(
   { blocked, conflict, isIrreducible, summary }: Witness,
@@ -157,7 +159,10 @@ function drawnOperation(operation: ReportOperation, charactersMax: number): Draw
   }
 }
 
-/** The conflicting operations, preceded by the last operations that could be ordered. */
+/**
+ * Returns the operations to draw for a linearizability violation: the last few that could be linearized, for context,
+ * and then the conflicting ones.
+ */
 function drawnConflict({ conflict, blocked, lastSteps: steps }: Witness): DrawnOperation[] {
   const calls = new Set(conflict.map(({ call }) => call))
   const context = steps.filter(({ call }) => !calls.has(call)).slice(-CONTEXT_DRAWN_MAX)
@@ -175,7 +180,9 @@ function drawnConflict({ conflict, blocked, lastSteps: steps }: Witness): DrawnO
   ]
 }
 
-/** The last steps of the longest valid order. */
+/**
+ * Renders a table of the last operations that the checker could linearize, followed by the operation that it could not.
+ */
 function lastSteps({ lastSteps: steps, blocked }: Witness): Html {
   if (steps.length === 0) return html``
   return html`<details class="order"><summary>Longest valid order</summary><table><thead><tr><th>Operation</th><th>Process</th><th>Call and result</th><th>Resulting state</th></tr></thead><tbody>${steps.map(({ call, process, text, stateAfter }) => html`<tr><td><a href="#op-${call}">${call}</a></td><td>${process}</td><td><code>${text}</code></td><td><code>${stateAfter}</code></td></tr>`)}<tr class="blocked"><td><a href="#op-${blocked.call}">${blocked.call}</a></td><td>${blocked.process}</td><td><code>${blocked.text}</code></td><td>cannot be linearized</td></tr></tbody></table></details>`

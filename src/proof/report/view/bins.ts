@@ -41,7 +41,7 @@ export interface QuantileLine {
   readonly p99: Float64Array
 }
 
-/** Latencies of acknowledged calls of one function over time. */
+/** Computes the median and p99 latency of the acknowledged calls in `rows`, for time bins of length `width`. */
 export function quantileLine(
   operations: {
     readonly from: Float64Array

@@ -9,8 +9,9 @@ export interface Lanes {
 }
 
 /**
- * Assigns processes to lanes. A client continues as a new process after an unknown outcome, so consecutive
- * processes share a lane, and the timeline has about one row per client. Operations in a lane never overlap.
+ * Assigns the history's processes to timeline rows (lanes), so that operations in a lane never overlap. A client gets a
+ * new process id after each call with an unknown outcome. Lanes are therefore reused, which leaves about one per
+ * client.
  */
 export function lanesOf(operations: {
   readonly size: number
@@ -45,8 +46,8 @@ export function lanesOf(operations: {
 }
 
 /**
- * Chooses the timeline lane for a process that starts at `begin`. It takes the most recently freed lane, because the
- * process probably continues the client that used it, or a new lane if none is free.
+ * Chooses the timeline lane for a process that starts at `begin`: the most recently freed lane, or a new lane if none
+ * is free. The process that ended most recently was probably the same client under its previous id.
  */
 function lastFreed(freeFrom: readonly number[], begin: number): number {
   let best = freeFrom.length

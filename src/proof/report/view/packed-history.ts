@@ -45,7 +45,7 @@ export interface PackedFault {
 
 export interface PackedAnomaly {
   readonly name: string
-  /** The call events of the anomaly's operations. */
+  /** For each operation involved in the anomaly, the history index of its call event. */
   readonly calls: readonly number[]
 }
 
@@ -58,7 +58,7 @@ export const outcomeNames = ['ok', 'failed', 'unknown'] as const
 export interface OperationColumns {
   readonly size: number
   readonly call: Int32Array
-  /** The completion event; -1 if the operation never completed. */
+  /** For each operation, the history index of its completion event, or -1 if it never completed. */
   readonly end: Int32Array
   /** The start time of each operation, in microseconds. */
   readonly from: Float64Array
@@ -106,7 +106,7 @@ function running(steps: readonly number[]): number[] {
   return steps.map((step) => (sum += step))
 }
 
-/** The row of the operation that was called at an event, or ended at it; -1 when there is none. */
+/** Returns the row of the operation whose call or completion has the history index `event`, or -1 if there is none. */
 export function rowOfEvent(columns: OperationColumns, event: number): number {
   let low = 0
   let high = columns.size - 1

@@ -11,11 +11,11 @@ const TIME_LIMIT_MS = 300_000
 const MEMORY_BYTES = 1 << 30
 
 /**
- * Checks a recorded history in a worker thread, so that Ctrl-C and timers keep working. It reads the file, so
- * the verdict applies to what was recorded. Throws `invalid` if the file cannot be read, and `aborted` if
- * `signal` aborts.
+ * Checks a recorded history in a worker thread, so that Ctrl-C and timers keep working. The worker reads the history
+ * from `path`, so that exactly the saved history is checked. Throws `invalid` if the file cannot be read, and `aborted`
+ * if `signal` aborts.
  *
- * If the thread runs out of memory, only the thread ends, and the verdict is `unknown`.
+ * If the worker runs out of memory, the process survives, and the verdict is `unknown`.
  */
 export async function checkInThread(
   path: string,

@@ -7,7 +7,7 @@ export interface CheckJob {
   readonly path: string
   readonly workload: string
   readonly memoryBytes: number
-  /** The deadline in Unix milliseconds, because threads share no other clock. */
+  /** The deadline of the check, in Unix milliseconds. It uses the wall clock because it is passed between threads. */
   readonly deadlineMs: number
 }
 

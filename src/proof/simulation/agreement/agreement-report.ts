@@ -39,6 +39,6 @@ export interface AgreementReport {
   readonly table: readonly Readonly<Record<string, string | number>>[]
   /** The conclusions of the report, with one sentence per array element. */
   readonly verdict: readonly string[]
-  /** The seed whose run is best to draw: one in which something went wrong, if there is any. */
+  /** The seed of the run to show as a diagram. A run in which something went wrong is preferred. */
   readonly shown: number
 }

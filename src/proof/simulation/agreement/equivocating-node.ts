@@ -6,11 +6,11 @@ type Face = 0 | 1
 
 export interface EquivocatingNodeOptions {
   /**
-   * The ids of all Byzantine nodes. They collude: each runs two conflicting identities (faces), and all show the same
-   * face to a given honest node.
+   * The ids of all Byzantine nodes. Each runs two conflicting instances of the protocol, numbered 0 and 1. They
+   * collude, so that a given honest node hears from the same instance number on all of them.
    */
   readonly liars: readonly NodeId[]
-  /** Chooses which of the Byzantine node's identities an honest node sees. */
+  /** Chooses which of the Byzantine node's two protocol instances sends messages to the given honest node. */
   readonly faceFor: (node: NodeId) => Face
 }
 

@@ -2,7 +2,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { CoreEffect, CoreEvent, LogCore } from '../../../protocols/core.ts'
 import type { Random } from '../../../runtime/random.ts'
 
-/** A message with a forged sender, which the receiver sees as its source. */
+/** Spoofs the sender of a message: the receiver sees it as coming from the node `sentAs`. */
 export interface SentAs {
   readonly sentAs?: NodeId
 }
@@ -18,30 +18,30 @@ export interface ForgerOptions<Message> {
 /** Protocol-specific ways to forge messages. */
 export interface ByzantineMessages<Message> {
   /**
-   * Signs the parts of a message that the Byzantine node states in its own name. It cannot sign for other
-   * nodes.
+   * Signs a message with the Byzantine node's own signature. Any signatures of other nodes in the message stay as they
+   * are, because they cannot be forged.
    */
   sign(message: Message): Message
   /**
-   * Invents messages that would cause harm if signatures were not checked, from a received message and a
-   * proposed value.
+   * Builds forged messages from a received `message` and a proposed `value`. The forgeries would break the protocol if
+   * nodes did not check signatures.
    */
   invent(message: Message, value: string): readonly Message[]
 }
 
 const KEPT_MAX = 300
 /**
- * The number of received messages that count as recent. Half of all forgeries are based on a recent message, because
- * those do the most harm.
+ * Half of all forgeries are based on one of the `LAST` most recently received messages, because forgeries of recent
+ * messages do the most harm.
  */
 const LAST = 8
 /** The percentage of events that trigger a forged message. */
 const LIES_IN_100 = 15
 
 /**
- * Adds forgery to a Byzantine node. It replays received messages later and to other nodes, mutates a value,
- * number, signature or list in them, or invents follow-up messages. It signs some of these itself, and sends
- * some under another node's id.
+ * Wraps a Byzantine node so that it also sends forged messages. A forgery is a replay of a received message, a copy
+ * with one mutated field, or an invented follow-up message. Some forgeries carry the node's own signature, and some are
+ * sent under another node's id.
  */
 export class Forger<Message extends object> implements LogCore<unknown, never> {
   readonly #liar: LogCore<unknown, never>
@@ -93,7 +93,7 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
     return copy
   }
 
-  /** The value of this field in another received message. */
+  /** Returns the value of the field `key` in a randomly chosen message that this node has received. */
   #another(key: string): unknown {
     const found = this.#heard.flatMap((message) => fieldsIn(message).filter(([, name]) => name === key))
     const [holder, name] = this.#pick(found)

@@ -26,7 +26,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
       case 'propose':
       case 'prepare':
       case 'commit': {
-        // A proposal also serves as the primary's prepare vote, so both sign the same statement.
+        // In PBFT, a proposal also counts as the primary's prepare vote, so it is signed as a `prepare`.
         const statement = statementOf(message.type === 'commit' ? 'commit' : 'prepare', message)
         return { ...message, signature: this.#signatures.sign(statement) }
       }
@@ -48,7 +48,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
   invent(message: PbftMessage, value: string): readonly PbftMessage[] {
     if (!('signature' in message)) return []
     const { view, place, signature } = message
-    // Forges a certificate, by reusing the one received signature for every node.
+    // Forges a quorum certificate by presenting the received message's signature as the signature of every node.
     const certificate = (of: Pick<Certificate, 'view' | 'place'>): Certificate => ({
       ...of,
       value,

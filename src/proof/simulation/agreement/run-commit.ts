@@ -55,8 +55,8 @@ export interface CommitRun {
   readonly bytes: number
   readonly messages: number
   /**
-   * The number of distinct message kinds. Each kind responds to the previous one, so this is also the number of
-   * sequential message delays.
+   * The number of distinct message types that were sent. Each step of the commit protocol uses one type, so this is
+   * also the protocol's latency in one-way message delays.
    */
   readonly kindsOfMessages: number
 }

@@ -52,8 +52,8 @@ export interface LogRunOptions {
   /** Whether the nodes' saved state survives a crash. Set it to false to inject a bug. */
   readonly remembers?: boolean
   /**
-   * Called at the moments worth drawing: shortly after the first two values are proposed, and again if nodes have
-   * disagreed.
+   * Lets the caller draw a diagram of the simulation. Called shortly after the first two values are proposed, and again
+   * if nodes have disagreed.
    */
   readonly onShown?: (world: Simulation) => void
 }

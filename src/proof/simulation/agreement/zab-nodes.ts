@@ -10,8 +10,7 @@ export const zabNodes: LogProtocol<ZabMessage, ZabSaved> = {
     const searchMs = () => random.integer(2 * HEARTBEAT_MS, 4 * HEARTBEAT_MS)
     return new Zab({ self, nodes, heartbeatMs: HEARTBEAT_MS, searchMs }, saved)
   },
-  // This no-op value never appears in the log, because a new Zab leader, unlike a Raft leader, does not append an empty
-  // entry.
+  // The interface requires a no-op value, but Zab never uses it: unlike in Raft, a new leader appends no empty entry.
   emptyValue: '',
   invariants: zabInvariants,
   downMax: (nodes) => Math.floor((nodes - 1) / 2),

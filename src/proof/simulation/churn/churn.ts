@@ -91,8 +91,9 @@ export class Churn {
   }
 
   /**
-   * Whether all leases and keys with a TTL have expired, and all watchers have caught up. Read it only after `end`, and
-   * after the main workload has stopped, because its workers hold leases until then.
+   * Whether all leases and keys with a TTL have expired, and all watchers have caught up. The first read starts the
+   * deadline for that expiry. So read it only after calling `end` and stopping the main workload, whose workers would
+   * keep renewing their leases.
    */
   get isOver(): boolean {
     const { leases, isStill } = this.truth.expected

@@ -13,8 +13,8 @@ const WINDOW_BYTES = 1 << 20
 const EVERYTHING: KeyRange = { from: utf8('') }
 
 /**
- * Randomly chooses the settings of the watchers and the lease-holding clients. Settings that `off` disables are still
- * generated and then dropped, so that `off` does not change the sequence of random numbers.
+ * Randomly chooses the settings of the watchers and the lease-holding clients. Settings are generated even for the
+ * features listed in `off`, and then dropped, so that disabling a feature does not change the other random choices.
  */
 export function drawChurn(random: SeededRandom, off: readonly string[]): Churn {
   const watches = random.fork('watches')

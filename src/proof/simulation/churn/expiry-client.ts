@@ -30,13 +30,13 @@ export const EXPIRY_PREFIX = 'x'
 const KEYS = 6
 const CALL_TIMEOUT_MS = 3_000
 /**
- * The granularity of lease TTLs. Each TTL is a multiple of this, plus a smaller number that identifies the request for
- * the lease.
+ * Each lease TTL is a random multiple of this unit plus a request counter. The remainder of a granted lease's TTL
+ * therefore shows which request created it.
  */
 const TTL_UNIT_MS = 512
 export const EXPIRY_TTL_MS_MAX = 7 * TTL_UNIT_MS
 const DOWN_MS_MAX = 3_000
-/** The probability that a client without a current lease attaches an abandoned lease to a write. */
+/** The probability that a client which holds no lease deliberately writes with a lease that it held earlier. */
 const CARELESS_PROBABILITY = 0.2
 
 /** Gives every lease request a different TTL, so that grants can be matched to calls. */

@@ -68,7 +68,7 @@ test('says what a copy lacks, has too much, and has in another version', () => {
   expect(copy.differsFrom(rows({}), everything)).toBe("x was deleted, but is still in the watcher's copy")
 })
 
-/** The position after all changes of the entry. */
+/** Returns the cursor position just after the last change of the log entry `index`. */
 const after = (index: number): CursorPosition => ({ history: 1, index: logIndex(index + 1), ordinal: 0 })
 
 const put = (key: string, index: number): WireChange => ({ ...remove(key, index), value: utf8('') })

@@ -7,11 +7,11 @@ import type { SeededRandom } from '../../../runtime/seeded-random.ts'
 const PLACES_MAX = 8
 
 /**
- * The state that a watching process passes to its successor: a copy of the rows in its range, and feed
- * positions from which a watch can update that copy.
+ * A simulated watcher's state that survives process restarts: a local copy of the watched rows, and saved cursors from
+ * which the watch can resume.
  *
- * Resuming from an older position reapplies old changes, which moves the copy back in time. The newer
- * positions are then discarded, because a watch from one of them would skip changes that the copy now lacks.
+ * Resuming from an older cursor replays old changes, which overwrite newer rows in the copy. The newer cursors are then
+ * discarded, because resuming from one of them would leave those rows outdated.
  */
 export class WatchMirror {
   readonly #random: SeededRandom
@@ -29,8 +29,8 @@ export class WatchMirror {
   }
 
   /**
-   * Returns the feed position from which to resume watching: the newest saved one, or the one `placesBack` before it,
-   * in which case the newer ones are discarded. Undefined if none is saved.
+   * Discards the newest `placesBack` saved cursors, and returns the newest remaining one, from which the watch resumes.
+   * Returns undefined if there is none.
    */
   goOnFrom(placesBack = 0): CursorPosition | undefined {
     if (placesBack > 0) this.#places.length -= placesBack

@@ -7,8 +7,8 @@ const CATCH_UP_MS_MAX = 10_000
 const FURTHER_ENTRIES = 20
 
 /**
- * The number of writes sent to the partitioned leader, which cannot commit them. Later leaders commit fewer entries
- * than this before they compact their logs, so their snapshot's last index falls among these uncommitted entries.
+ * The number of writes sent to the partitioned leader, which appends them to its log but cannot commit them. The number
+ * is large enough that this log extends past the snapshot that the new leader later sends.
  */
 const LEFT_OVER_WRITES = 60
 

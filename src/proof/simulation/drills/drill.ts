@@ -22,8 +22,8 @@ import { MessageTally } from '../scenarios/message-tally.ts'
 import { type ClusterPlan, SimulatedCluster, type SimulatedNode } from '../simulated-cluster.ts'
 
 /**
- * A drill is a scripted simulation that injects one kind of fault, and asserts what must hold under it. The standard
- * scenario mixes all faults, so only a drill can assert, for example, that a slow disk alone causes no election.
+ * A drill is a scripted simulation that injects only one kind of fault. Unlike the standard simulation, which mixes all
+ * faults, it can assert properties such as "a slow disk alone causes no election".
  */
 export interface Drill {
   readonly name: string
@@ -42,11 +42,11 @@ export interface Stage {
   readonly cluster: SimulatedCluster
   readonly random: SeededRandom
   readonly electionTimeoutMs: number
-  /** Whether the fault is switched off, in which case the drill runs without it. */
+  /** Whether the drill runs with its fault disabled. */
   readonly isCalm: boolean
   /** The messages between nodes, which a drill can delay. */
   readonly messages: MessageTally
-  /** The leader of the newest term. Waits for one. */
+  /** Waits until there is a leader, and returns the one with the highest term. */
   leader(): SimulatedNode
   /** Starts more clients, each with its own session. */
   startClients(count: number): void

@@ -30,8 +30,8 @@ describe('one thing goes wrong, alone', () => {
     }
   })
 
-  // The seeds are fixed, because about one election in several hundred has a split vote. That takes another election
-  // timeout, which would make this test flaky.
+  // Use fixed seeds to keep the test from being flaky. About one random seed in several hundred causes a split vote,
+  // which delays the election by another timeout.
   test(majorityElects.name, () => {
     for (let seed = 1; seed <= ELECTIONS; seed++) {
       const { verdict, failure } = runDrill(majorityElects, seed)

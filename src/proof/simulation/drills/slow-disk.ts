@@ -3,8 +3,8 @@ import { calmFaults, type Drill } from './drill.ts'
 const RUN_MS = 20_000
 
 /**
- * A slow disk alone must not cause elections, because heartbeats and their responses never wait for it. The
- * stalls are longer than any election timeout, and shorter than the threshold for a hung disk.
+ * Tests that a slow disk alone causes no election: heartbeats and their responses must never wait for the disk. The
+ * injected disk stalls are longer than any election timeout, but too short for a node to treat its disk as hung.
  */
 export const slowDisk: Drill = {
   name: 'a slow disk alone causes no election',

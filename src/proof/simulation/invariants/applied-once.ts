@@ -6,8 +6,8 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /**
- * A write is applied once, however often it is sent. The workload writes every value once, so no value may
- * commit at two indexes. Also records where each value was committed, for `resolveUnknownWrites`.
+ * Checks that a write is applied at most once, however often it is retried. The workload's values are unique, so no
+ * value may commit at two log indexes. Also records the index of each value, for `resolveUnknownWrites`.
  */
 export class AppliedOnce implements Invariant {
   readonly name = 'a write is applied at most once'

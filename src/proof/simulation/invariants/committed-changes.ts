@@ -24,8 +24,8 @@ interface Applied {
   /** A checksum of the entry's changes; 0 if it changed nothing. */
   readonly sum: number
   /**
-   * The index up to which the change feed has discarded changes after this entry; undefined until a node's feed is
-   * observed.
+   * The change feed's compaction point (a log index) right after this entry was applied. Undefined until the check has
+   * seen some node's feed at this entry.
    */
   compactedIndex: number | undefined
 }
@@ -38,12 +38,12 @@ const silent: StepEvents = {
 }
 
 /**
- * Every committed change in order, which is what all watches must deliver. Also holds the state after the
- * newest entry, and the version history of each key.
+ * Records every committed change in order, as the reference for what watches must deliver. It also tracks the current
+ * state and the version history of each key.
  *
- * It checks that an entry's changes follow from its command and the previous state (see `ExpectedState`),
- * that every node reports the same changes, and that every node's feed is identical after the same entry,
- * even if it was loaded from a table or a snapshot.
+ * It checks three things for each log entry. The entry's changes must match the reference model (`ExpectedState`). All
+ * nodes must report the same changes. All nodes must then have identical change feeds, even if they loaded them from
+ * disk or from a snapshot.
  */
 export class CommittedChanges implements Invariant {
   readonly name = 'the change feed matches the committed entries'
@@ -178,8 +178,9 @@ export class CommittedChanges implements Invariant {
   }
 
   /**
-   * Called when `node` can report no more changes for its last applied entry. Records a new entry without reported
-   * changes as having none, and throws if the node omitted changes that other nodes reported.
+   * Finishes checking the last entry that `node` applied, once the node can no longer report changes for it. If no node
+   * has reported any, records that the entry changed nothing. Throws if other nodes reported changes and this node did
+   * not.
    */
   #settle(node: NodeId): void {
     if (this.#open !== undefined) this.#take(this.newestIndex, [])

@@ -30,8 +30,8 @@ export class CommittedEntries implements Invariant {
    */
   readonly #led = new PerReplica<number>()
   /**
-   * For each replica that has just installed a snapshot, the snapshot's index. Its log is reset only in the next Raft
-   * step, so the log is checked against the snapshot then.
+   * For each replica that has just installed a snapshot, the snapshot's log index. The check of the replica's log
+   * against the snapshot is deferred to the next Raft step, because only that step resets the log.
    */
   readonly #installed = new PerReplica<LogIndex>()
   #installedCount = 0
@@ -76,8 +76,8 @@ export class CommittedEntries implements Invariant {
     const { term } = this.#committed.get(groupKey(group, newest))!
     if (term > raft.term) return
     const held = raft.termAt(newest)
-    // The entry is missing only because the leader has compacted its log. The leader applied the entry before that, so
-    // the `applied` hook has already compared it with the other nodes' entries.
+    // Skip the check if the leader has compacted this entry out of its log. It must have applied the entry first, and
+    // `applied` compared the entry with the other nodes' at that time.
     if (held === undefined && raft.lastIndex >= newest) return
     if (held !== term) {
       const message = `node ${node} leads term ${raft.term} without the committed entry at index ${newest} of term ${term}`

@@ -8,7 +8,9 @@ import { PerReplica } from './per-replica.ts'
 interface Durable {
   term: number
   lastIndex: number
-  /** The term of each entry, by log index. Missing entries were not written while the node was observed. */
+  /**
+   * The term of each synced entry, by log index. It covers only the entries that this check has seen the node write.
+   */
   readonly terms: TermsByIndex
   /** Whether the node has restarted and has not been checked since. */
   isRestarted: boolean
@@ -66,15 +68,15 @@ export class DurableLog implements Invariant {
       const message = `node ${node} had synced term ${durable.term} but restarted in term ${raft.term}`
       throw new BrokenInvariant(this.name, message)
     }
-    // A replica that was removed from its group has deliberately discarded its log. That is safe: its membership is
-    // empty, so it never votes on the basis of the shorter log.
+    // Exempt a replica that was removed from its Raft group, because it discards its log on purpose. That is safe: its
+    // list of voters is empty, so it takes no part in elections.
     const isRemoved = raft.membership.voters.length === 0 && raft.base.index > 0
     if (raft.lastIndex < durable.lastIndex && !isRemoved) {
       const message = `node ${node} had synced entries up to ${durable.lastIndex} but restarted with ${raft.lastIndex}`
       throw new BrokenInvariant(this.name, message)
     }
-    // Continue from the recovered log, which may also hold entries that were written but not yet reported as synced at
-    // the crash.
+    // Use the recovered log as the new baseline. It can be longer than the old baseline, if entries reached the disk
+    // just before the crash but were never reported as synced.
     durable.lastIndex = raft.lastIndex
     durable.terms.clear()
   }

@@ -7,8 +7,8 @@ import { BrokenInvariant, groupKey, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * The leader of a term received votes in that term from a majority of the voters that it knew. This detects a
- * miscounted vote even if no other node wins the term.
+ * Checks that every leader received votes in its term from a majority of the voters in its configuration. This detects
+ * miscounted votes even if they do not result in two leaders.
  */
 export class ElectedByMajority implements Invariant {
   readonly name = 'elected by a majority'
@@ -44,8 +44,8 @@ export class ElectedByMajority implements Invariant {
       const given = votes?.get(voter)
       return given === undefined ? undefined : given === node
     }
-    // Accept a majority of either the current or the previous membership. The winning vote response may also commit a
-    // membership change, after the votes were counted under the previous one.
+    // Accept a majority of either the current or the previous membership. The vote response that wins the election can
+    // also commit a membership change, in which case the votes were counted under the previous membership.
     if (jointVoteResult(before, voteOf) === 'won' || jointVoteResult(raft.membership, voteOf) === 'won')
       return
     const given = [...(votes ?? [])].map(([voter, candidate]) => `${voter} for ${candidate}`).join(', ')

@@ -25,8 +25,9 @@ interface Seal {
 }
 
 /**
- * The kinds of row that a partition split must preserve, identified by the first byte of the row's key. The value is
- * the offset of the user's key within the row's key. 0 means that every new partition needs the row.
+ * The types of internal row that a partition split must preserve. Maps each type (the first byte of the stored key) to
+ * the offset of the user key, which decides which new partition gets the row. Offset 0 means that every new partition
+ * gets the row.
  */
 const keyOffsets: ReadonlyMap<number, number> = new Map([
   [space.user, 1],
@@ -42,8 +43,9 @@ const keyOffsets: ReadonlyMap<number, number> = new Map([
 
 /**
  * Checks partition splits. A split first seals the parent partition, which must not change afterwards. On every node,
- * the new partitions (its successors) start at the seal's log index with exactly their share of its rows, and commit
- * nothing earlier. So versions, fencing tokens and the log's clock only increase across a split.
+ * each new partition (a successor) must start with exactly the parent's rows in its key range, and its log must
+ * continue from the index at which the parent was sealed. This ensures that versions, fencing tokens and the replicated
+ * clock never go backwards across a split.
  */
 export class ExactSuccessors implements Invariant {
   readonly name = 'a successor partition starts from the sealed state of its parent'

@@ -19,8 +19,8 @@ interface Seen {
 const GRACE_MS = 1_000
 
 /**
- * A node whose disk hangs must give up leadership (in etcd, leaders with hung disks stayed in office). Time
- * in which the node was paused does not count.
+ * Checks that a leader whose disk hangs steps down within a time limit (a bug of this kind occurred in etcd). Time
+ * during which the node's process is paused does not count towards the limit.
  */
 export class NoHungLeader implements Invariant {
   readonly name = 'no leader with a hung disk'

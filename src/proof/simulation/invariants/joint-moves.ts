@@ -8,9 +8,9 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * Checks that moving a replica swaps two voters in one joint-consensus change. A partition must never have four voters,
- * because losing two nodes in one zone could then block it. Also checks that a removed replica, which has discarded its
- * rows, grants no pre-vote.
+ * Checks that a replica move adds the new voter and removes the old one in a single joint-consensus change. Two
+ * separate changes would leave four voters for a while; if two of them shared a zone, losing that zone would cost the
+ * majority. Also checks that a removed replica, which has discarded its rows, grants no pre-vote.
  */
 export class JointMoves implements Invariant {
   readonly name = 'a replica is replaced in one membership change'

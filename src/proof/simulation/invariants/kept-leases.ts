@@ -57,8 +57,8 @@ export class KeptLeases implements StepEvents {
   }
 
   /**
-   * Records an acknowledged lease grant, and checks that its fencing token exceeds `before`, the newest acknowledged
-   * token at the time it was requested.
+   * Records an acknowledged lease grant, and checks that its fencing token exceeds `before`. `before` is the highest
+   * token that had been acknowledged when this lease was requested.
    */
   taken(held: HeldLease, token: number, before: number): void {
     if (token <= before) {

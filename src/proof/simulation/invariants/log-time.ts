@@ -24,9 +24,9 @@ interface Reign {
 }
 
 /**
- * Checks log time, the replicated clock whose value leaders stamp on commands. It advances only while a node leads. A
- * new leader continues from the timestamp of the last applied entry, and between two commands adds no more than the
- * real time that passed. Wall-clock jumps must have no effect.
+ * Checks log time, the replicated clock that leaders stamp on commands. Log time must stand still while there is no
+ * leader: a new leader continues from the timestamp of the last applied entry. Between two commands, log time must not
+ * advance by more than the real time that passed, even if the wall clock jumps.
  */
 export class LogTime implements Invariant {
   readonly name = 'log time advances no faster than real time'

@@ -5,8 +5,8 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * The time allowed, on top of the flush interval, for applied entries to be flushed to the node's table storage. It
- * covers two simulated storage stalls and one process pause.
+ * An applied entry must be flushed to disk within the flush interval plus this margin. The margin is long enough for
+ * two injected disk stalls and one injected process pause.
  */
 const LATE_MS_MAX = 14_000
 const SAMPLE_MS = 500
@@ -16,15 +16,15 @@ interface Life {
   readonly samples: { readonly timeMs: number; readonly index: number }[]
   lastMs: number
   /**
-   * The log index up to which entries must have been flushed to the table before the last restart. Applying one of them
-   * again violates the invariant.
+   * The highest log index whose effects should have been on disk when the node last restarted. The node must not replay
+   * any entry up to this index.
    */
   mustHold: number
 }
 
 /**
- * A restart replays only the tail of the log, not the whole data set: entries applied longer ago than the
- * maximum flush delay are in the table, and are not applied again.
+ * Checks that a restart replays only the tail of the log. An entry that was applied longer ago than the maximum flush
+ * delay must already be in the on-disk table, and must not be applied again.
  */
 export class RestartCost implements Invariant {
   readonly name = 'a restart applies the tail only'
@@ -62,8 +62,8 @@ export class RestartCost implements Invariant {
 
   restarted(node: NodeId): void {
     for (const life of this.#lives.of(node)) {
-      // Find the last entry that was applied long enough before the stop to have been flushed. If there is none, the
-      // requirement from the previous restart still holds.
+      // Find the newest entry that should have been flushed by the time the node stopped. If the node ran too briefly
+      // for there to be one, keep the index from the previous restart.
       const held = life.samples.findLast(({ timeMs }) => timeMs <= life.lastMs - this.#boundMs)
       life.mustHold = Math.max(life.mustHold, held?.index ?? 0)
       life.samples.length = 0

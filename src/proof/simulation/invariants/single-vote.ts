@@ -6,9 +6,9 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A node votes for at most one candidate per term, across restarts, and its persisted term never decreases (Raft paper,
- * 5.2). A vote counts when its response is sent or, for a self-vote, when the vote requests are. A node that restarts
- * in the same term must remember its vote, or it could grant a second one.
+ * Checks that a node votes for at most one candidate per term, and that its persisted term never decreases (Raft paper,
+ * 5.2). A node has voted once it sends a response that grants the vote; a candidate has voted for itself once it sends
+ * vote requests. A node that restarts in the same term must remember its vote, or it could grant a second one.
  */
 export class SingleVote implements Invariant {
   readonly name = 'single vote'

@@ -9,7 +9,7 @@ const EVERY_MS = 12_000
 
 /**
  * Periodically drains or undrains a node, and turns the partition balancer on or off, during the fault phase. This is
- * not part of any workload, because workloads also run on real clusters that are in use.
+ * kept out of the workloads, because they can also run against a live cluster, whose nodes they must not drain.
  */
 export function drainPeriodically(
   store: KeyValueStore,

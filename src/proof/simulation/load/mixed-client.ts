@@ -24,8 +24,8 @@ const LARGE_SHARE = 0.08
 export type Recorder = HistoryRecorder<KeyValueInput, KeyValueOutput>
 
 /**
- * Returns the key that is written together with `key` in a two-key commit. The pairing is fixed, so that the
- * linearizability checker can check each pair independently; one connected set of keys would be too expensive to check.
+ * Returns the key that is written together with `key` in a two-key commit. Fixed pairs let the linearizability checker
+ * check each pair separately. Random pairs would force it to check all keys together, which is too expensive.
  */
 const partnerOf = (key: string, keyCount: number): string => {
   const partner = Number(key.slice(1)) ^ 1

@@ -3,16 +3,15 @@ import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability
 import type { AppliedOnce } from '../invariants/applied-once.ts'
 
 /**
- * Resolves writes whose clients never learned the outcome, using the simulation's view of the log. A
- * committed value took effect after its call, with that version; any other value was never written. This is
- * stricter than "unknown", so the checker detects more and searches less. Deletes write no value and stay
- * unknown.
+ * Replaces each write of unknown outcome with its actual outcome, which the simulation knows from the log. A write
+ * whose value was committed becomes a success with that version; otherwise the write is dropped. This makes the
+ * linearizability check stricter and faster. Deletes have no value to look up, so they stay unknown.
  */
 export function resolveUnknownWrites(
   history: History<KeyValueInput, KeyValueOutput>,
   applied: AppliedOnce,
 ): History<KeyValueInput, KeyValueOutput> {
-  // Find the position of the last event, so that resolved writes can return after it.
+  // Find the end of the history. A write that turns out to have committed is recorded as returning after this point.
   let end = 0
   for (const operation of history) end = Math.max(end, operation.call, operation.return ?? 0)
   return history.flatMap((operation): Operation<KeyValueInput, KeyValueOutput>[] => {

@@ -33,8 +33,8 @@ export class WorkloadLoad implements SeedLoad {
   readonly invariants = []
   readonly endWithinMs = FINAL_READS_MS_MAX + SETTLED_WITHIN_MS
   /**
-   * A single entry that represents all workers in the liveness check. Some workers wait for others, so their progress
-   * is measured together.
+   * The liveness check treats all workers as one client, because an individual worker may make no progress while it
+   * waits for another.
    */
   readonly clients: readonly LoadClient[] = [new Together(this)]
   readonly #world: Simulation

@@ -10,7 +10,10 @@ import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Logs are truncated constantly, so a node's sessions come from its table or from a snapshot. */
+/**
+ * Compact the log constantly, so that a node cannot rebuild client sessions by replaying it. The node must load them
+ * from its on-disk table or from a snapshot.
+ */
 const storage = { flushBytesMax: 600, flushIntervalMs: 50, logKeepBytes: 0, segmentBytes: 8_192 }
 const KEY = 'nobody wrote it'
 
@@ -56,7 +59,8 @@ const commit = (cluster: ScenarioCluster, session: SessionId, sequence: number):
     lowWater: 1,
     idempotencyKey: '',
     comparisons: [],
-    // Delete an absent key. The result's version shows when the command ran.
+    // Deleting an absent key changes no data, but the version in the result still reveals whether a retry was executed
+    // again.
     operations: [{ kind: 'delete', key: utf8(KEY) }],
   })
 

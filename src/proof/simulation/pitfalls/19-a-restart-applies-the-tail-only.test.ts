@@ -5,7 +5,10 @@ import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Only the timer triggers flushes, and the log is retained, so the table determines which entries are reapplied. */
+/**
+ * Flush only on a timer, and never compact the log. A restarted node then has its whole log, but should replay only the
+ * entries after its last flush.
+ */
 const storage = { flushBytesMax: 1 << 20, flushIntervalMs: 500, logKeepBytes: 1 << 20 }
 const ROUNDS = 20
 const WRITES_PER_ROUND = 10
@@ -20,7 +23,8 @@ test('a restarted node resumes from the position of its table, although its log 
     const node = cluster.others(cluster.leader())[0]!
     const { appliedIndex, table } = cluster.group(node)
     const durable = table.durablePosition.index
-    // About 40 of these writes fit into two flush intervals.
+    // The on-disk table must lag by fewer than 80 entries. That is generous: the test makes about 40 writes in two
+    // flush intervals.
     expect(durable).toBeGreaterThan(appliedIndex - 80)
     expect(cluster.raft(node).base.index, 'the log was not cut').toBe(0)
     cluster.restart(node)

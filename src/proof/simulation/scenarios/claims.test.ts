@@ -20,7 +20,10 @@ const request: ClaimRequest = {
 const enqueue = (id: string) =>
   ({ operations: [{ kind: 'put', key: utf8(`+wait/${id}`), value: utf8(id) }] }) as const
 
-/** Runs a scenario once per seed. Unlike `overSeeds` it has no final check, which would reject these tests' rows. */
+/**
+ * Runs a scenario once per seed. Unlike `overSeeds`, it skips the final history check, which would fail on the rows
+ * that these tests write outside the recorded history.
+ */
 function onEachSeed(shape: () => ClusterShape, scenario: (cluster: ScenarioCluster) => void): void {
   for (const seed of seeds) {
     const cluster = new ScenarioCluster(seed, shape())

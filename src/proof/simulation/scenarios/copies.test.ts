@@ -25,7 +25,8 @@ test('a row that is lost or changed on one node is found, and that node serves n
     overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
       const proposal = cluster.propose(cluster.leader())
       cluster.until('the row is everywhere', () => cluster.holders(proposal) === 3)
-      // Damage any node, possibly the leader: the majority of replicas decides which rows are correct.
+      // Corrupt a row on a random node. Even the leader must be detected as corrupt, because each replica is compared
+      // with the majority.
       const damaged = cluster.random.pick(cluster.ids)
       const { table } = cluster.group(damaged)
       const key = userRowKey(utf8(proposal.key))

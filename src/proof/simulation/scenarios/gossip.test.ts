@@ -4,7 +4,8 @@ import { type Liveness, Swim, type SwimEvent, TICK_MS } from '../../../protocols
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { testSeeds } from './test-seeds.ts'
 
-// SWIM's time bounds are only probabilistic, so the seeds are fixed.
+// Use a fixed seed. SWIM meets its time bounds only with high probability, so random seeds would make these tests
+// flaky.
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
 const STEP_MS = 10
 const [one, two] = [nodeId(1), nodeId(2)]
@@ -15,7 +16,7 @@ class Swarm {
   readonly cores = new Map<NodeId, Swim>()
   /** Nodes that neither tick nor receive messages. */
   readonly stopped = new Set<NodeId>()
-  /** The nodes that any other node has ever reported in each state. */
+  /** For each liveness state, the nodes that some peer has reported to be in that state at any time. */
   readonly called = { alive: new Set<NodeId>(), suspect: new Set<NodeId>(), dead: new Set<NodeId>() }
   isCut: (from: NodeId, to: NodeId) => boolean = () => false
   loss = 0

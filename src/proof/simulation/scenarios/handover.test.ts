@@ -55,7 +55,7 @@ class Writes {
     }
   }
 
-  /** The keyspaces that lack an acknowledged write. */
+  /** Returns the keyspaces from which at least one acknowledged write is missing, when read through node `via`. */
   incomplete(via: NodeId): string[] {
     return Object.keys(this.#keyspaces).filter((name) => {
       const [from, to] = [utf8(`${name}\0`), utf8(`${name}\x01`)]

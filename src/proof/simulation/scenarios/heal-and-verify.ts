@@ -12,9 +12,9 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 const READ_TIMEOUT_MS = 10_000
 
 /**
- * Ends every scenario: repairs all faults, waits for the members to converge, reads every key, and checks
- * that the whole history is linearizable. So every acknowledged write is still present, and no failed write
- * is.
+ * The final check of a scenario: repairs all faults, waits for the members to converge, reads every key, and checks
+ * that the whole history is linearizable. This shows that no acknowledged write was lost, and that no failed write was
+ * applied.
  */
 export function healAndVerify(cluster: ScenarioCluster): void {
   const { world, clients } = cluster

@@ -104,11 +104,13 @@ test('a read finds what was acknowledged before, or says that it cannot', () => 
       const [writer, reader] = cluster.others(node) as [NodeId, NodeId]
       put(cluster, writer, 'user-7', `without ${node}`)
       cluster.reconnect(node)
-      // A node that was recently unreachable is tried again only after a while.
+      // Retry the read until it succeeds, because the reconnected node waits a while before it contacts peers that were
+      // unreachable.
       cluster.until('it reaches enough copies', () => ask(cluster, node, read('user-7')).status === 'value')
       expect(get(cluster, node, 'user-7')).toBe(`without ${node}`)
       expect(get(cluster, reader, 'user-7')).toBe(`without ${node}`)
-      // Until their probes time out, the others may still consider the node unreachable.
+      // Wait until the other nodes see this node as reachable again, which can take until their pending probes time
+      // out.
       cluster.run(1_500)
     }
     cluster.cutOff(...cluster.others(first))
@@ -161,14 +163,15 @@ test('that a key was deleted is forgotten by all nodes at once, when none of the
     const [first, away] = cluster.ids as [NodeId, NodeId]
     const keys = Array.from({ length: 5 }, (_, i) => `user-${i}`)
     for (const key of keys) put(cluster, first, key, key)
-    // Tombstones are not removed while replicas move.
+    // Wait for all replica moves to finish, because tombstones are not purged during a move.
     cluster.until('the members are settled', () =>
       cluster.ids.every((node) => !cluster.node(node).leaderlessStatistics.isMoving),
     )
     cluster.cutOff(away)
     for (const key of keys) remove(cluster, first, key)
     cluster.run(10_000)
-    // The unreachable node still has the deleted values, and would resurrect them.
+    // The tombstones must not be purged yet. The unreachable node still has the deleted values, and without tombstones
+    // it would bring them back.
     expect(keysOn(cluster, first)).toBe(keys.length)
     cluster.reconnect(away)
     cluster.until('nothing is left', () => cluster.ids.every((node) => keysOn(cluster, node) === 0))

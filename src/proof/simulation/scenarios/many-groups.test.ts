@@ -6,7 +6,7 @@ import { overSeeds } from './over-seeds.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
-// One seed takes as long as many other scenarios together.
+// Run only one random seed by default, because this test is much slower than the other scenarios.
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
@@ -55,8 +55,8 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
       cluster.run(100)
       sample()
     }
-    // The idle group still needs its first entries. So the shared log can have dropped old segments only by copying
-    // those entries to a newer segment.
+    // Check that the idle group still has its earliest entries. The write-ahead log that all groups share must have
+    // copied them to a newer segment before deleting its old segments.
     for (const id of cluster.ids) {
       expect(cluster.group(id, IDLE).raft.base.index).toBe(0)
       expect(cluster.group(id, IDLE).raft.lastIndex).toBeGreaterThan(IDLE_WRITES)

@@ -21,7 +21,8 @@ test('an empty node joins a cluster that never flushed, and is a voter like the 
     cluster.changeMember('promote', node)
     cluster.agree({ on: 4 })
     expect(cluster.raft(node).membership.voters).toEqual(cluster.ids)
-    // The majority is three of four, which needs the new member.
+    // Disconnect one original member. A commit needs three of the four nodes, so it succeeds only if the new member
+    // counts.
     const [founder] = cluster.others(node)
     cluster.cutOff(founder!)
     cluster.agree({ on: 3 })
@@ -48,7 +49,8 @@ test('those who came find each other after a restart, though they were started w
     cluster.compact(...cluster.present)
     cluster.restartAll()
     cluster.agree({ on: 3 })
-    // Once the last founding member is gone, the two nodes know each other's address only from their tables.
+    // Disconnect the last original member. The two newer nodes must then reach each other through the addresses that
+    // they stored on disk.
     cluster.cutOff(stays!)
     cluster.agree({ on: 2 })
     for (const node of joined) {
@@ -84,7 +86,7 @@ test('members that are to be removed at once do not hand the leadership to each 
     for (let i = 0; i < 4; i++) {
       const leader = cluster.leader()
       leaders.add(leader)
-      // The worst order: each node is removed while it is the leader.
+      // Test the hardest case: always ask to remove the node that is currently the leader.
       const answer = cluster.askMember('remove', leader, { via: leader })
       ends(cluster, answer)
       expect(answer.response).toMatchObject({ message: expect.stringContaining('transfers leadership') })

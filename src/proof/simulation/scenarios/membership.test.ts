@@ -14,7 +14,8 @@ test('AddMembership: nodes that join learn everything, and then count', () => {
     cluster.changeMembers(...joined.map((node) => ({ kind: 'add-voter', node }) as const))
     expect(cluster.raft(cluster.leader()).membership.voters).toEqual(cluster.ids)
 
-    // Until all nodes know that the joint configuration has ended, some may still require both majorities.
+    // Replicate a write to all five nodes, so that each learns that joint consensus has ended. Until then, a node may
+    // still require a majority of the old members as well as of the new.
     cluster.agree({ on: 5 })
     // Any three of the five are now a majority, even if they include both new members.
     const founders = cluster.others(...joined)

@@ -17,7 +17,7 @@ test('RPCBytes: the bytes of a command travel once to each peer', () => {
     const heartbeats = (cluster.world.nowMs - startMs) / cluster.heartbeatIntervalMs
     const values = 2 * COUNT * BYTES
     expect(cluster.messages.bytes).toBeGreaterThan(values)
-    // An allowance for envelopes and responses, which is far less than resending one value.
+    // Allow 100 bytes of overhead per message. That margin is too small to hide a value that was sent twice.
     expect(cluster.messages.bytes).toBeLessThan(values + COUNT * 4 * 100 + heartbeats * 4 * 100)
   })
 })

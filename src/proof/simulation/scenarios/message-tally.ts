@@ -17,7 +17,7 @@ const requestKinds: readonly MessageKind[] = [
   'timeout-now',
 ]
 
-/** Whether to drop a Raft message. Other envelopes in the same network message are delivered. */
+/** Decides whether to drop a Raft message. If it was batched with other messages, those are still delivered. */
 export type Loss = (from: NodeId, to: Endpoint, group: GroupId) => boolean
 
 /** The delay for a network message that carries this Raft message; 0 for none. */

@@ -40,7 +40,7 @@ test.for(seeds)('partitions leave a node before it leaves the cluster (seed %i)'
   const leaving = cluster.ids.slice(0, 2)
   for (const node of leaving) cluster.changeMember('remove', node)
   const staying = cluster.ids.slice(2)
-  // These nodes have already left, so every partition keeps its majority when they crash.
+  // These nodes have already been removed from the cluster, so crashing them must not cost any partition its majority.
   for (const node of leaving) cluster.crash(node)
   const votersOf = (id: (typeof ids)[number]) =>
     staying.map((node) => cluster.node(node).group(id)?.raft).find((raft) => raft?.role === 'leader')
@@ -253,7 +253,8 @@ test.for(seeds)(
     }
     const cluster = new ScenarioCluster(seed, { nodes: 3, storage: { ...bounds, flushIntervalMs: 600_000 } })
     const copiesOn = await withPartitions(cluster, 24)
-    // Write 16 times one group's size limit, spread over so many partitions that few of them reach that limit.
+    // Write 16 times the per-partition size limit, but spread it so thinly that few partitions reach that limit. The
+    // node's total must still stay bounded.
     const keys = Array.from({ length: 256 }, (_, i) => keyOf(`${i}`))
     await byClient(cluster, async (store) => {
       for (const key of keys) await store.put(key, new Uint8Array(4 << 10))

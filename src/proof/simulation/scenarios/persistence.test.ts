@@ -86,7 +86,7 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     const { messages } = cluster
     cluster.agree()
     cluster.becomeQuiet()
-    // (a) The first leader gets its entry to one other node only.
+    // Raft paper, figure 8 (a): the first leader replicates an entry to only one follower.
     const first = cluster.leader()
     const [second, ...rest] = cluster.others(first)
     messages.slowDown((_from, to, message) =>
@@ -96,16 +96,17 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     cluster.run(10)
     const { lastIndex: index, term } = cluster.raft(first)
     cluster.until('the second holds it', () => cluster.raft(second!).termAt(index) === term)
-    // (b) One of the other three leads a later term, and appends an entry that it does not replicate.
+    // Figure 8 (b): a node without the first leader's entry (`rival`) wins a later term. It appends its own entry at
+    // the same index, but does not replicate it.
     cluster.crash(first)
     cluster.cutOff(second!)
     messages.slowDown((_from, _to, message) => (hasEntries(message) ? LONG_MS : 0))
     const rival = cluster.leader()
     cluster.until('it is on its disk', () => cluster.raft(rival).durableIndex === index)
     cluster.crash(rival)
-    // (c) The two nodes from step (a) return. One becomes leader and replicates the old entry to a majority, while the
-    // entries of its own term are delayed. Appends to nodes that lack the old entry are not delayed, because their
-    // rejections tell the leader where to resume.
+    // Figure 8 (c): the two nodes that hold the first leader's entry return. One becomes leader and replicates that old
+    // entry to a majority, while entries of its own term are delayed. Appends to nodes that lack the old entry are not
+    // delayed, because the leader needs their rejections to learn where to resume.
     messages.slowDown((_from, to, message) => {
       const has = cluster.isUp(nodeId(to)) && cluster.raft(nodeId(to)).termAt(index) === term
       return has && hasEntries(message, message.term) ? LONG_MS : 0
@@ -117,7 +118,8 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     cluster.until('it is everywhere', () => copies.every((id) => cluster.raft(id).termAt(index) === term))
     cluster.run(2 * cluster.electionTimeoutMs)
     expect(cluster.holders(proposal), 'so many copies, and yet not committed').toBe(0)
-    // (d) The rival's last entry has a newer term, so the rival wins the election and overwrites the old entry.
+    // Figure 8 (d): `rival` restarts and wins the election, because its last entry has a newer term. It then overwrites
+    // the first leader's entry, although a majority had stored it.
     cluster.crash(third)
     cluster.cutOff(third === first ? second! : first)
     cluster.restart(rival)

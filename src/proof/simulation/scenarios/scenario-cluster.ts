@@ -59,7 +59,7 @@ const AGREEMENT_MS_MAX = 20_000
 const ATTEMPT_MS_MAX = 2_000
 const REQUEST_TIMEOUT_MS = 5_000
 
-/** Tables without faults, whose snapshots have several chunks. */
+/** Settings for fault-free table storage. The chunk size is small, so that a snapshot is sent in several chunks. */
 const calmTables = { delayMs: () => 1, flushError: () => undefined, chunkBytes: 1_024 }
 
 /**
@@ -216,7 +216,7 @@ export class ScenarioCluster {
     this.#process(id).retire()
   }
 
-  /** Changes a row of one node, bypassing its state machine. A node that stops as a result is replaced. */
+  /** Corrupts a row on one node, bypassing its state machine. Marks the node as having lost its data. */
   damage(id: NodeId, change: RowChange): void {
     const { table } = this.group(id)
     table.commit([change], table.position)

@@ -12,7 +12,7 @@ const FLUSH_BYTES = 600
 const VALUE_BYTES = 40
 const LOG_BYTES_MAX = 8_192
 
-/** Tables are flushed and logs truncated constantly, and no log is kept for absent nodes. */
+/** Flush and compact the log constantly, without keeping any entries for followers that lag behind. */
 const storage = { flushBytesMax: FLUSH_BYTES, flushIntervalMs: 200, logKeepBytes: 0, segmentBytes: 8_192 }
 
 test('SnapshotBasic: logs are cut as tables are flushed, and nothing is missed', () => {

@@ -8,7 +8,10 @@ import { ScenarioCluster } from './scenario-cluster.ts'
 import { SteppedClient } from './stepped-client.ts'
 
 const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
-/** Keys in partitions 1, 2, 2 and 3. A transaction's record is stored in the partition of its first written key. */
+/**
+ * `a` is in partition 1, `m` and `n` are in partition 2, and `x` is in partition 3. A cross-partition transaction
+ * stores its commit record in the partition of the first key that it writes.
+ */
 const [a, m, n, x] = [keyOf('a'), keyOf('m'), keyOf('n'), keyOf('x')]
 const puts = (value: string, ...keys: Uint8Array[]) => ({
   operations: keys.map((key): Operation => ({ kind: 'put', key, value: utf8(value) })),
@@ -147,7 +150,8 @@ test(
 test(
   'keys that come and go are not all read as absent',
   schedule(async ({ first, second, wait }) => {
-    // Moves the value to the other key just before a read. One key always exists, yet each read finds its key absent.
+    // Moves the value from one key to the other, so that at least one of them always exists. Calling this before each
+    // read makes every single-key read find its key absent.
     const leave = async (from: Uint8Array, to: Uint8Array): Promise<void> => {
       await first.store.put(to, utf8('here'))
       await first.store.delete(from)

@@ -16,7 +16,9 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 type Step = 'get' | 'hold' | 'decide' | ResolveRequest['kind']
 type StepAt = `${Step} in ${number}`
 
-/** A client whose requests to partitions a test can hold back or lose, to play one exact schedule. */
+/**
+ * A client that lets a test delay or drop each step of a cross-partition transaction, to force an exact interleaving.
+ */
 export class SteppedClient {
   readonly store: ClientStore
   /**

@@ -30,7 +30,7 @@ test('nodes are updated one by one, and the protocol version is raised when the 
 
 test('a member that does not answer holds the raise up until it is back', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
-    // Act before any node can have been asked for its version.
+    // Disconnect the node right away, before the leader can ask for its protocol version.
     const [first] = cluster.ids
     cluster.cutOff(first!)
     cluster.agree({ on: 2 })
@@ -70,7 +70,7 @@ function closeAfterWriting(cluster: ScenarioCluster): void {
   cluster.until('the client closed', () => isClosed)
 }
 
-/** The distinct session counts of the nodes. */
+/** Returns each node's number of client sessions, without duplicates. A single element means that all nodes agree. */
 const sessionCounts = (cluster: ScenarioCluster): number[] => [
   ...new Set(cluster.ids.map((id) => cluster.group(id).stateMachine.sessionCount)),
 ]

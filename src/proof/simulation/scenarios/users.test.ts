@@ -29,7 +29,10 @@ function addUser(cluster: ScenarioCluster, name: string, user: Partial<User> = {
   return { name, fingerprint: 'first' }
 }
 
-/** The node stops receiving the log that holds the users. Its requests are still delivered. */
+/**
+ * Makes the node's user data stale, by dropping the Raft messages of group 0 (which stores the users) to it. The node
+ * can still forward requests.
+ */
 const leaveBehind = (cluster: ScenarioCluster, node: NodeId): void =>
   cluster.messages.lose((_from, to, group) => group === 0 && (to as number) === node)
 
@@ -100,7 +103,7 @@ test('a node without a copy of a partition passes the user on as well', async ()
     .others(cluster.leader())
     .find((id) => cluster.node(id).group(partition) === undefined)!
   const answer = () => ask(cluster, lagging, put(), billing, partition)
-  // The first response may be only a redirect to the leader.
+  // Ignore the first response, because it can be a redirect to the partition's leader.
   answer()
   expect(answer()).toMatchObject(committed)
 

@@ -22,7 +22,7 @@ export type SharedOption = 'consistency' | 'initial' | 'nilRead'
 
 const initialAndNil = ['initial', 'nilRead'] as const
 
-/** The setting of every check that can split a multi-object history by key. */
+/** Defines the `keyed` option, which is shared by all checks that can split a history by key. */
 export const keyed = {
   keyed: {
     type: 'boolean',

@@ -40,12 +40,12 @@ export function linearizabilityModel({
 }
 
 /**
- * Whether each event's value is a `[key, value]` pair, as in Jepsen's tests of many independent objects. The setting
- * `keyed` decides if given; otherwise this is true if all values are pairs.
+ * Whether each event's value is a `[key, value]` pair, as in Jepsen's tests of many independent objects. The option
+ * `keyed` overrides the detection, which by default tests whether all values are pairs.
  *
- * Some checks have plain values that are pairs, such as the `[from, to]` of a compare-and-set. For them, all calls must
- * be pairs, and at least one must be a read of the form `[key, nil]`. Responses are not examined, so one without its
- * key is later reported as a recording error.
+ * For some checks that test is ambiguous, because an ordinary value can be a pair, such as the `[from, to]` of a
+ * compare-and-set. These checks require that all calls have pairs, and that at least one is a read of the form `[key,
+ * nil]`. They ignore responses here; a response that lacks its key is reported later as a recording error.
  */
 export function hasKeysInValues(history: RecordedHistory, { name, family, settings }: NamedCheck): boolean {
   if (describeCheck(name).settings?.keyed === undefined) return false

@@ -14,7 +14,7 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   let bestEdits = EDITS_MAX + 1
   for (const candidate of known) {
     const edits = editsBetween(wanted, candidate.toLowerCase())
-    // If half of the characters differ, it is a different word.
+    // Do not suggest a candidate if half or more of the characters would have to change.
     if (edits < bestEdits && edits * 2 < Math.max(wanted.length, candidate.length)) {
       best = candidate
       bestEdits = edits

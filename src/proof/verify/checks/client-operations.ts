@@ -45,8 +45,8 @@ export function didNotHappen(operation: RecordedOperation): boolean {
 }
 
 /**
- * The cost of a linear check: one step per event and per value in it. `held` is the number of items that it
- * kept in memory.
+ * Reports the resources that a linear-time check used. `steps` counts the events and values that it visited, and `held`
+ * counts the items that it kept in memory.
  */
 export function spentOn(steps: number, held: number): Spent {
   const bytesOfOne = 100

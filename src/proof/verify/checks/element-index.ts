@@ -2,8 +2,8 @@ import type { HistoryValue } from '../history/event.ts'
 import { type ElementKey, elementKey } from './client-operations.ts'
 
 /**
- * Numbers elements in order of first appearance, for reads that list them repeatedly. Small integers, the
- * common case, are looked up in an array instead of a map.
+ * Assigns each distinct element an index, in order of first appearance. Checks look up every element of every read,
+ * so small integers, the common case, are kept in an array instead of a map for speed.
  *
  * ```ts
  * const index = new ElementIndex()

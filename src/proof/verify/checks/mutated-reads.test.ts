@@ -134,8 +134,8 @@ const cases: Readonly<Record<string, Mutated>> = {
     check: (history) => checkFencedMutualExclusion(history),
     turns: () => times(6, (at): Turn => [at, 'acquire', null, at + 10]),
     f: 'acquire',
-    // Lower a grant's token to that of an earlier grant. For the first grant (token 10), raise the token instead, so
-    // that the second grant's token is no longer greater.
+    // Corrupt one fencing token so that the tokens no longer increase: replace it with an earlier grant's token. The
+    // first token (10) has no predecessor, so raise it to at least the second instead.
     mutate: (answer, below) =>
       (answer as number) === 10 ? 11 + below(9) : 10 + below((answer as number) - 10),
   },

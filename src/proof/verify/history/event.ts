@@ -1,6 +1,6 @@
 /**
- * One event of a history. A process makes a call (`invoke`), and later learns that it succeeded (`ok`), that
- * it had and will have no effect (`fail`), or nothing (`info`).
+ * One event of a history. Each call starts with an `invoke` event, and ends with `ok` (it succeeded), `fail` (it had
+ * and will have no effect) or `info` (its outcome is unknown).
  *
  * ```ts
  * const events: HistoryEvent[] = [

@@ -5,8 +5,8 @@ import type { SavedInvariants } from './saved-invariants.ts'
 type Votes = Map<Ballot, { readonly value: string; readonly voters: Set<NodeId> }>
 
 /**
- * Checks the acceptors' saved state against the invariants P1a and P2a of Paxos Made Simple, section 2.2: an acceptor
- * accepts no ballot below its promise, and higher ballots keep a chosen value.
+ * Checks the acceptors' saved state against two invariants of Paxos Made Simple, section 2.2. P1a: an acceptor accepts
+ * no ballot below the one that it promised. P2a: once a value is chosen, every accepted higher ballot has that value.
  */
 export function paxosInvariants(nodes: number): SavedInvariants<PaxosSaved> {
   const places: Votes[] = []

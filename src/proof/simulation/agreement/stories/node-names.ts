@@ -6,7 +6,10 @@ export interface Cast {
   readonly liars: readonly NodeId[]
 }
 
-/** Names nodes in a sentence: `nodes 2 and 3`, or `all others` if `named` is every node that is not in `otherSide`. */
+/**
+ * Formats the nodes `named` for a narration, such as `nodes 2 and 3`. `otherSide` lists the nodes that they exchange
+ * messages with. If that is a single node and `named` is all the rest, the result is `all others`.
+ */
 export function nameNodes(
   named: readonly NodeId[],
   { nodes, liars }: Cast,

@@ -77,8 +77,8 @@ export class StoryRecorder<Message> {
   }
 
   /**
-   * Records the state to display for a node. `sentence` narrates the change, unless a message that the node has just
-   * received already announces that decision.
+   * Records the state to display for a node, and adds `sentence` to the narration. The sentence is omitted as redundant
+   * if the node has just received a message that announces a decision.
    */
   has(atMs: number, node: NodeId, has: readonly string[], sentence?: Sentence): void {
     this.#go(atMs)
@@ -104,7 +104,10 @@ export class StoryRecorder<Message> {
     this.#end(atMs)
   }
 
-  /** `apart` is one side of the partition; empty when the network is healed. */
+  /**
+   * Records the start or end of a network partition. `apart` lists the nodes on one side, and is empty when the
+   * partition ends.
+   */
   split(atMs: number, apart: readonly NodeId[], sentence: Sentence): void {
     this.#end(atMs)
     this.#tell(sentence)
@@ -178,7 +181,7 @@ export class StoryRecorder<Message> {
   }
 }
 
-/** Merges events that differ only in their value. */
+/** Merges narration events that have the same sentence and nodes into one event that lists all their values. */
 function joined(moment: readonly Told[]): readonly Told[] {
   const all = new Map<string, Told>()
   for (const told of moment) {

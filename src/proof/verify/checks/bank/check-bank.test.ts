@@ -23,7 +23,7 @@ function simulateBank(seed: number, isSkewed: boolean): RecordedHistory {
             ]),
           },
     run: ({ f, value }, { below }) => {
-      // A read that takes one account from an older state.
+      // With `isSkewed`, simulate read skew: the read returns a stale balance for account 0.
       if (f === 'read') return isSkewed ? new Map([...balances, [0, stale.get(0)!]]) : new Map(balances)
       const transfer = value as ReadonlyMap<string, number>
       const [from, to, amount] = [transfer.get('from')!, transfer.get('to')!, transfer.get('amount')!]

@@ -8,7 +8,10 @@ import { expectAgreement } from '../testing/tiny-histories.ts'
 import { checkCausalRegister } from './check-causal-register.ts'
 import { checkCausalReverse } from './check-causal-reverse.ts'
 
-/** One chain of operations on a register, with scripted read results. */
+/**
+ * Generates the history of one client's sequential reads and writes of a register. `answer` chooses what each read
+ * returns.
+ */
 function chain(
   seed: number,
   operations: number,
@@ -27,7 +30,10 @@ function chain(
   })
 }
 
-/** Tries every moment at which each unacknowledged write may have taken effect. */
+/**
+ * A brute-force reference for `checkCausalRegister`. It tries every point at which each unacknowledged write could have
+ * taken effect.
+ */
 function slowChain(operations: readonly RecordedOperation[]): string {
   let states: { readonly value: number; readonly open: readonly number[] }[] = [{ value: 0, open: [] }]
   let isJudged = false
@@ -124,7 +130,10 @@ describe('a causal register', () => {
   })
 })
 
-/** Writes of new values, and reads of all values. `show` may hide some from a read. */
+/**
+ * Generates a history in which each write adds a new value and each read lists all values. `show` can hide values from
+ * a read.
+ */
 function simulateWrites(
   seed: number,
   operations: number,
@@ -143,7 +152,10 @@ function simulateWrites(
   })
 }
 
-/** Compares each observed write with every write that was acknowledged before it was called. */
+/**
+ * A brute-force reference for `checkCausalReverse`: a read that sees a write W must also see every write that was
+ * acknowledged before W was called.
+ */
 function slowReverse(operations: readonly RecordedOperation[]): string {
   const writes = operations.filter(({ f }) => f === 'write')
   const reads = operations.filter(({ f, outcome }) => f === 'read' && outcome === 'ok')

@@ -75,8 +75,8 @@ export function checkCausalReverse(
       if (newest === undefined || write.call > newest.call) newest = write
     }
     if (newest === undefined) continue
-    // Count the writes that this read must see: those acknowledged before `newest` was called. Of the writes that the
-    // read saw, `newest` was called last, so the others add no requirement.
+    // Of the writes that this read saw, `newest` was called last. Count the writes that were acknowledged before that
+    // call: the read must have seen all of them.
     const due = countBefore(acknowledged, newest.call)
     let seenDue = 0
     for (const value of answer) {

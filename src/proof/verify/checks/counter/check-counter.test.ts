@@ -29,7 +29,10 @@ function anyCounter(seed: number): RecordedHistory {
   })
 }
 
-/** For each read, tries every subset of the adds that may count. The bounds are the lowest and highest sums. */
+/**
+ * A brute-force reference for `checkCounter`. For each read, it sums every combination of the adds that could have
+ * taken effect, and requires the read to lie between the lowest and the highest sum.
+ */
 function slowCounter(operations: readonly RecordedOperation[]): string {
   const reads = operations.filter(({ f, outcome }) => f === 'read' && outcome === 'ok')
   for (const read of reads) {
@@ -62,7 +65,7 @@ describe('the counter', () => {
       expect(checkCounter(history).verdict).toBe('valid')
       expect(checkCounter(disguised(history)).verdict).toBe('valid')
       expect(checkCounter(cutOff(history, seed % 40)).verdict).not.toBe('invalid')
-      // A lost update: an add that overwrites what was added in between.
+      // Simulate lost updates: once the counter exceeds 4, an add overwrites the counter instead of increasing it.
       const broken = simulateCounter(seed, (value, before) => (before > 4 ? value : before + value))
       if (checkCounter(broken).verdict === 'invalid') convicted++
     }

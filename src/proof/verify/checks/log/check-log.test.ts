@@ -96,7 +96,7 @@ function sightsOf(operation: RecordedOperation): Sight[] {
   })
 }
 
-/** Finds all anomalies by their definitions, comparing each observation with all others. */
+/** A brute-force reference for `checkLog`, which compares every sent or polled message with every other. */
 function slowLog(operations: readonly RecordedOperation[]): string[] {
   const all = operations.flatMap(sightsOf)
   const done = all.filter(({ operation }) => operation.outcome === 'ok')

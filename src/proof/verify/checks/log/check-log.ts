@@ -15,9 +15,9 @@ export interface LogOptions extends CheckOptions {
    */
   readonly finalPolls?: boolean
   /**
-   * Whether clients read partitions from the beginning, as Jepsen's do (default true). If so, an unpolled
-   * message is lost once any client has polled beyond it. Otherwise it is lost only if one client polled both
-   * before and beyond it without a reassignment in between.
+   * Whether clients read each partition from its beginning, as in Jepsen (default true). This decides when a message
+   * that no client polled counts as lost. If true, it is lost once any client has polled a later message. If false, one
+   * client must have polled both an earlier and a later message, with no reassignment in between.
    */
   readonly fromBeginning?: boolean
 }
@@ -32,9 +32,12 @@ export interface LogStatistics {
   readonly acknowledged: number
   /** Distinct messages that were polled. */
   readonly polled: number
-  /** The number of acknowledged messages that no client polled, excluding skipped messages, which count as lost. */
+  /**
+   * The number of acknowledged messages that no client polled. It excludes messages that a client polled past, which
+   * count as lost.
+   */
   readonly unseen: number
-  /** Sends of one transaction that were interleaved with other sends, which is allowed. */
+  /** How often the messages of one transaction were separated in the log by other messages. This is not an anomaly. */
   readonly interleavedSends: number
   readonly anomalies: Readonly<Record<string, number>>
 }
@@ -154,7 +157,7 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
   }
   for (const message of log.messages.values()) {
     const { offsets, sends, acknowledged, polled } = message
-    // A message that was sent twice may appear twice.
+    // A message is a duplicate only if it appears at more offsets than the number of times that it was sent.
     if (offsets === undefined || offsets.size <= sends) continue
     anomalies.add('duplicate-message', () => ({
       explanation: `${nameOf(log, message)} is at offsets ${inWords(
@@ -169,14 +172,14 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
 }
 
 /**
- * Looks for evidence that a client should have polled position `index` of a partition's log. Returns a polled message
- * that the client could reach only by passing that position, or undefined if there is none.
+ * Returns a polled message that proves that some client read past position `index` of a partition's log, or undefined
+ * if there is no such proof.
  */
 type Beyond = (index: number) => KnownMessage | undefined
 
 /**
- * Builds the lookup for skipped messages when clients read partitions from the beginning: every position up to the
- * furthest polled message must then have been polled.
+ * Returns a function that tests whether some client read past a log position. It assumes that clients read from the
+ * beginning, so every position up to the furthest polled message qualifies.
  */
 function beyondAll(log: PartitionLog): Beyond {
   let furthest = -1
@@ -251,8 +254,8 @@ function beyondSpans(spans: readonly PolledSpan[]): Beyond {
 }
 
 /**
- * Reports acknowledged messages that were never polled although a client polled past them. If a message appears at
- * several offsets, its first offset counts for how far clients polled, and its last for whether it was skipped.
+ * Reports acknowledged messages that were never polled although a client polled past them. Duplicates get the benefit
+ * of the doubt: a polled message is taken to be at its first offset, and an unpolled one at its last.
  */
 function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies): ReadonlySet<KnownMessage> {
   const lost = new Set<KnownMessage>()
@@ -273,8 +276,8 @@ function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies):
 }
 
 /**
- * Finds polled messages that should not be visible: from a failed send, from no send, or from the same
- * transaction.
+ * Reports polled messages that should not have been visible: their send failed, they were never sent, or the polling
+ * transaction itself sent them.
  */
 function findUnexplained(
   operations: readonly LogOperation[],

@@ -56,8 +56,8 @@ export function followClients(
     if (outcome === 'failed') continue
     if (assigned !== undefined) {
       client.isSubscribed = f === 'subscribe'
-      // A reassignment keeps the client's poll position in the partitions that it retains. Forget the other positions,
-      // or all if the outcome is unknown.
+      // After a reassignment, forget the client's poll position in each partition that it no longer has. If the
+      // reassignment's outcome is unknown, forget all positions.
       for (const key of client.polled.keys())
         if (!assigned.has(key) || outcome === 'unknown') client.polled.delete(key)
       continue

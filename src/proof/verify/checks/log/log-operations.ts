@@ -59,8 +59,8 @@ export function readLogOperations(history: RecordedHistory): readonly LogOperati
 }
 
 /**
- * Request and response must have the same steps, or the check would judge a request that the client never
- * made.
+ * Throws unless the response lists the same send and poll steps as the request. Otherwise the check would judge
+ * operations that the client never requested.
  */
 function requireSameSteps(
   history: RecordedHistory,

@@ -5,27 +5,28 @@ import type { LogMessage } from './log-operations.ts'
 /** The observations of one message in a partition. */
 export interface KnownMessage {
   readonly value: HistoryValue
-  /** The first offset at which it was seen; -1 while none is known. */
+  /** The first offset at which the message was observed, or -1 if no offset is known yet. */
   offset: number
-  /** All its offsets, if there are several. */
+  /** All offsets at which the message was observed. Undefined unless there are several. */
   offsets: Set<number> | undefined
   least: number
   greatest: number
-  /** The call event of the first send that did not fail; -1 if there is none. */
+  /** The history index of the call of this message's first send that did not fail, or -1 if there is none. */
   sent: number
   /** The number of sends of this message that did not fail. */
   sends: number
-  /** The call event of an acknowledged send; -1 if there is none. */
+  /** The history index of the call of an acknowledged send of this message, or -1 if there is none. */
   acknowledged: number
-  /** The call event of the first failed send; -1 if there is none. */
+  /** The history index of the call of this message's first failed send, or -1 if there is none. */
   failed: number
-  /** The call event of the first poll that returned the message; -1 if there is none. */
+  /** The history index of the call of the first poll that returned this message, or -1 if there is none. */
   polled: number
 }
 
 /**
- * The log of one partition, reconstructed from all sends and polls. Offsets have gaps, because transactions
- * write markers, so messages are compared by their rank among the known offsets, the *index*.
+ * The log of one partition, reconstructed from all sends and polls. Kafka offsets have gaps, because transaction
+ * markers use offsets too. Each message therefore gets a gap-free index: the rank of its offset among all observed
+ * offsets.
  */
 export class PartitionLog {
   readonly key: string

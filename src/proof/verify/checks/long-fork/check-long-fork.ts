@@ -135,8 +135,8 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
 }
 
 /**
- * Reports pairs of reads in which each saw a write that the other missed. There is no such pair exactly when the sets
- * of observed writes, sorted by size, are each a subset of the next. So only neighbors in that order are compared.
+ * Reports pairs of reads in which each saw a write that the other missed. The reads are sorted by how many writes they
+ * saw. Without such a pair, each read's writes are a subset of the next read's, so comparing neighbors is enough.
  */
 function findForks(group: Group, anomalies: AnomalyList<'long-fork' | 'unwritten-value'>): void {
   const size = (seen: string): number => seen.length - seen.replaceAll('1', '').length

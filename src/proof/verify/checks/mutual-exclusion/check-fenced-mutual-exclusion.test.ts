@@ -45,7 +45,7 @@ function anyLock(seed: number): RecordedHistory {
   })
 }
 
-/** Compares every pair of operations. */
+/** A brute-force reference for `checkFencedMutualExclusion`, which compares every pair of operations. */
 function slowLock(operations: readonly RecordedOperation[], isOverlapForbidden: boolean): string {
   const done = operations.filter(({ outcome }) => outcome === 'ok')
   const grants = done

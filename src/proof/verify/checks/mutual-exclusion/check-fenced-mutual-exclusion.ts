@@ -37,7 +37,7 @@ type Name =
   | 'ungranted-token'
   | 'overlapping-holds'
 
-/** An operation and the token that it is about. */
+/** An operation, with the fencing token that it acquired or used. */
 interface Tokened {
   readonly operation: RecordedOperation
   readonly token: Integer
@@ -69,7 +69,7 @@ export function checkFencedMutualExclusion(
     const { f, outcome } = operation
     if (f === 'release') {
       const token = tokenOf(history, operation.call, operation.value)
-      // A failed release released nothing.
+      // Record when the token may first have been released. Ignore failed releases, which had no effect.
       if (outcome !== 'failed') releases.set(token, Math.min(operation.call, releases.get(token) ?? never))
     } else if (f === 'use') {
       if (outcome === 'ok') accepted++
@@ -91,8 +91,8 @@ export function checkFencedMutualExclusion(
     if (operation.f !== 'use' || operation.outcome !== 'ok') continue
     const token = tokenOf(history, operation.call, operation.value)
     const grant = grants.get(token)
-    // A token that no grant returned is still valid if some acquire has an unknown outcome, because that acquire may
-    // have been granted it.
+    // Accept the token if the acquire that obtained it began before this use ended. Also accept an unknown token if
+    // some acquire got no response, because that acquire may have obtained it.
     if (grant === undefined ? unanswered > 0 : grant.call < operation.return!) continue
     const because =
       grant === undefined ? 'was never granted' : `was granted only later, to operation ${grant.call}`
@@ -115,8 +115,8 @@ export function checkFencedMutualExclusion(
 }
 
 /**
- * Among grants, and among accepted uses, an operation called after another returned must not have a lower
- * token.
+ * Reports fencing tokens that decrease over time. An `acquire` must not get a lower token than any `acquire` that
+ * returned before it was called. The same rule applies among the `use` operations that the resource accepted.
  */
 function findShrinking(
   history: RecordedHistory,
@@ -124,7 +124,10 @@ function findShrinking(
   anomalies: AnomalyList<Name>,
 ): void {
   const newest: { acquire?: Tokened; use?: Tokened } = {}
-  /** The greatest token that had been granted, or accepted, when each open operation was called. */
+  /**
+   * For each operation in flight, the highest token among the operations of the same type that had returned when it was
+   * called.
+   */
   const atCall = new Map<RecordedOperation, Tokened | undefined>()
   forEachEnd(operations, (operation, end) => {
     const { f, outcome } = operation

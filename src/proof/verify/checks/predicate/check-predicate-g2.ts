@@ -33,7 +33,7 @@ interface Inserts {
  * checkPredicateG2(history) // { f: 'insert', value: [key, [1, null]] } and { f: 'insert', value: [key, [null, 2]] }
  * ```
  *
- * Each reads by predicate what the other writes, so two successes form a cycle of anti-dependencies, Adya's G2.
+ * If two commit, each one's read missed the other's insert. That is a cycle of anti-dependencies (Adya's G2).
  */
 export function checkPredicateG2(history: RecordedHistory, options: CheckOptions = {}): PredicateG2Result {
   const operations = operationsOf(history, ['insert'])
@@ -79,7 +79,10 @@ export function checkPredicateG2(history: RecordedHistory, options: CheckOptions
   }
 }
 
-/** The key of the event, or the first of a `[key, ids]` pair. */
+/**
+ * Returns the key that an insert targets: the operation's `key` field, or else the first element of its `[key, ids]`
+ * value.
+ */
 function keyOf(history: RecordedHistory, { key, value, call }: RecordedOperation): HistoryValue {
   if (key !== undefined) return key
   if (Array.isArray(value) && value.length === 2) return value[0] as HistoryValue

@@ -54,8 +54,9 @@ export function checkQueue(history: RecordedHistory, options: CheckOptions = {})
 }
 
 /**
- * Reports the dequeues of this element that no enqueue explains, and returns the number that are explained. Each
- * dequeue, in order of return, is matched with the first unmatched enqueue that was called before it returned.
+ * Reports each dequeue of this element that has no matching enqueue, and returns the number of dequeues that have one.
+ * Dequeues are taken in the order in which they returned. Each is matched with the first unmatched enqueue that began
+ * before the dequeue returned.
  */
 export function findUnexplained(
   element: QueuedElement,

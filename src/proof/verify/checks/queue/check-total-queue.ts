@@ -9,8 +9,8 @@ import { type QueuedElement, type QueueOperations, readQueue } from './queue-ope
 
 export interface TotalQueueOptions extends CheckOptions {
   /**
-   * Whether the queue was empty at the end of the history. By default this is inferred from a drain, or from
-   * a dequeue that found nothing (an ok of nil, or the response or error `empty` or `exhausted`).
+   * Whether the queue was empty at the end of the history. By default the queue counts as empty after a `drain`
+   * operation, or after a dequeue that returned nil or reported `empty` or `exhausted`.
    */
   readonly drained?: boolean
   /**
@@ -91,9 +91,9 @@ export function checkTotalQueue(history: RecordedHistory, options: TotalQueueOpt
 }
 
 /**
- * How many copies of this element must have been lost, among the enqueues acknowledged before event `emptyAfter`, when
- * the queue was empty. Each dequeue, in order of return, is matched with the earliest unmatched enqueue, which gives
- * the lowest possible count.
+ * Returns the minimum number of copies of this element that the queue must have lost. The queue was seen empty after
+ * the history index `emptyAfter`, so every enqueue acknowledged before then needs a matching dequeue. Matching each
+ * dequeue with the earliest unmatched enqueue gives the minimum.
  */
 function missingOf({ acknowledged, dequeues }: QueuedElement, emptyAfter: number): number {
   const due = acknowledged.filter((enqueue) => enqueue.return < emptyAfter)

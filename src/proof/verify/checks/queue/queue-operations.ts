@@ -7,7 +7,7 @@ import { didNotHappen, type ElementKey, elementKey, operationsOf, wrongShape } f
 /** An element returned by a dequeue or a drain. */
 export interface Dequeued {
   readonly value: HistoryValue
-  /** The call and return events of the operation that returned the element. */
+  /** `call` and `return` are the history indexes of the start and end of the operation that dequeued the element. */
   readonly call: number
   readonly return: number
 }
@@ -15,9 +15,9 @@ export interface Dequeued {
 /** All enqueues and dequeues of one value. */
 export interface QueuedElement {
   readonly value: HistoryValue
-  /** Calls of the enqueues that did not fail, in order. */
+  /** The history index of the call of each enqueue that did not fail, in ascending order. */
   readonly enqueues: number[]
-  /** Calls of the enqueues that failed. */
+  /** The history index of the call of each failed enqueue. */
   readonly failed: number[]
   /** The enqueues that were acknowledged, in the order of their calls. */
   readonly acknowledged: { readonly call: number; readonly return: number }[]
@@ -27,7 +27,7 @@ export interface QueuedElement {
 
 export interface QueueOperations {
   readonly elements: ReadonlyMap<ElementKey, QueuedElement>
-  /** The call of the last operation that found the queue empty: a drain, or an empty dequeue. */
+  /** The history index at which the last `drain` or empty dequeue was called, or -1 if there is none. */
   readonly lastEmptyCall: number
   /** Dequeues that may have removed an element without returning it. */
   readonly unansweredDequeues: number

@@ -60,8 +60,8 @@ function outOf(operations: readonly RecordedOperation[]): Out[] {
 }
 
 /**
- * Tries every way of matching dequeues to enqueues. Calls `left` with each matching's unmatched enqueues, and returns
- * the lowest result.
+ * Tries every way of matching dequeues to enqueues, and returns the lowest score. `left` scores one matching from the
+ * enqueues that it leaves unmatched.
  */
 function everyMatching(
   outs: readonly Out[],

@@ -49,7 +49,10 @@ interface Did {
   readonly version: number
 }
 
-/** A literal implementation of the four definitions, for one session whose versions are known. */
+/**
+ * Whether one session satisfies `guarantee`, given the version of each access. This reference implementation follows
+ * the guarantee's definition literally.
+ */
 function keeps(guarantee: SessionGuarantee, session: readonly Did[]): boolean {
   return session.every((later, at) =>
     session.slice(0, at).every((earlier) => {
@@ -84,7 +87,10 @@ function sessionsOf(
   )
 }
 
-/** Tries every order of the versions, to find which guarantees hold together and which hold individually. */
+/**
+ * A brute-force reference for histories that record no versions. It tries every order of the writes, to find which
+ * session guarantees can hold individually and which can hold together.
+ */
 function slowValues(operations: readonly RecordedOperation[]) {
   const happened = operations.filter(({ f, outcome }) => f === 'write' && outcome !== 'failed')
   const isWrong = operations.some(

@@ -352,8 +352,9 @@ interface Step {
 }
 
 /**
- * Converts a cycle of the version-order graph to steps from one write to the next, for the explanation. A path through
- * helper nodes, which summarize a session's earlier accesses, becomes one step that is attributed to its last edge.
+ * Converts a cycle in the version-order graph to steps of the form "write A must be older than write B", for the
+ * anomaly's explanation. Graph nodes that are not writes are skipped, and each step takes its reason from the edge that
+ * enters B.
  */
 function stepsOf(cycle: readonly Edge[], { writes }: VersionOrder): readonly Step[] {
   const start = cycle.findIndex(({ from }) => writes[from] !== undefined)

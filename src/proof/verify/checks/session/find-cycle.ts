@@ -23,12 +23,13 @@ class Outgoing {
   }
 }
 
-/** Finds a short cycle through one node; undefined if the graph is acyclic. */
+/** Returns a short cycle of the graph, though not necessarily the shortest, or undefined if the graph is acyclic. */
 export function findCycle(nodes: number, edges: readonly Edge[]): readonly Edge[] | undefined {
   const left = nodesOnCycles(nodes, edges)
   if (left === undefined) return undefined
   const inner = edges.filter(({ from, to }) => left[from] === 1 && left[to] === 1)
-  // Every remaining node has an edge to another remaining node, so a walk must revisit a node.
+  // Find a node on a cycle by following edges until a node repeats. The walk cannot get stuck, because all nodes
+  // without outgoing edges were removed above.
   const outgoing = new Outgoing(nodes, inner)
   let node = inner[0]!.from
   const visited = new Set<number>()

@@ -17,11 +17,11 @@ export interface Edge {
 }
 
 /**
- * The constraints that the guarantees put on one object's version order, when the history does not report
- * versions. The guarantees can hold together exactly when these edges have no cycle.
+ * A graph of the constraints "write A is older than write B" that the session guarantees imply for one object. It is
+ * used when the history records no versions. The guarantees can all hold if and only if the graph has no cycle.
  *
- * Most edges start at nodes that summarize what a session has written or read so far. There is one such node
- * per access, linked to the previous one, so the graph is linear in the history rather than quadratic.
+ * To keep the graph linear in size, each access adds one helper node that stands for all of its session's reads or
+ * writes so far. One edge from a helper node replaces an edge from each of those accesses.
  */
 export class VersionOrder {
   readonly edges: Edge[] = []
@@ -56,8 +56,9 @@ export class VersionOrder {
   }
 
   /**
-   * Counts one edge against `ownOlderMax`, and returns whether it may still be added. The limit applies to edges from a
-   * session's later writes to an earlier write of its own that it read, the only kind whose number can be quadratic.
+   * When a session reads its own older write W, each of its writes since W needs an edge to W. Only these edges can
+   * grow quadratically, so they are limited to `ownOlderMax`. This method counts one, and returns whether it is within
+   * the limit.
    */
   hasRoom(): boolean {
     this.isIncomplete ||= this.#ownOlder++ >= VersionOrder.ownOlderMax
@@ -74,8 +75,8 @@ interface Session {
   readonly written: { readonly node: number; readonly upTo: number }[]
   readonly places: Map<number, number>
   /**
-   * Prevents duplicate edges when a session reads its own write W more than once. Maps W to the position in `written`
-   * up to which the session's later writes already have an edge to W.
+   * When the session reads its own older write W, each of its writes since W gets an edge to W. This maps W to the
+   * index in `written` up to which those edges exist, so that rereading W adds no duplicates.
    */
   readonly ownOlder: Map<number, number>
   lastRead: number | undefined
@@ -167,8 +168,8 @@ function addWrite(
 }
 
 /**
- * All subsets of the guarantees, smallest first, so that a guarantee that fails alone is not reported as part
- * of a set.
+ * Returns all non-empty subsets of the guarantees, smallest first, so that the check reports the smallest set that is
+ * violated.
  */
 export function guaranteeSets(
   among: ReadonlySet<SessionGuarantee>,

@@ -28,8 +28,8 @@ export interface SetFullStatistics {
   /** The number of elements for which no read shows whether they were kept. */
   readonly neverRead: number
   /**
-   * The number of elements that were not lost, but were missing from a read that began after they were known to be in
-   * the set.
+   * The number of elements that were temporarily missing: a read missed them after they were known to be in the set,
+   * but later reads found them.
    */
   readonly stale: number
   /** Elements that one read had more than once. */
@@ -51,11 +51,11 @@ export interface SetFullStatistics {
 export interface StaleElement {
   readonly element: HistoryValue
   /**
-   * The event from which the element was known to exist: the return of its add, or of the first read that had
+   * The history index at which the element became known to exist, because its add was acknowledged or a read returned
    * it.
    */
   readonly known: number
-  /** The call event of the last read that did not contain the element. */
+  /** The history index of the call of the last read that did not contain the element. */
   readonly lastAbsent: number
   readonly latencyMs: number | undefined
 }
@@ -73,7 +73,7 @@ type SetAnomalies = AnomalyList<(typeof names)[number]>
 /** The observations of one element. Reads are identified by their index in call order. */
 interface Life {
   readonly value: HistoryValue
-  /** The call of its first add that did not fail. */
+  /** The history index at which the element's first add was called, ignoring adds that failed. */
   readonly call: number
   known: number
   knownTimeNs: number | undefined
@@ -89,8 +89,8 @@ interface Life {
  * checkSetFull(history, { linearizable: true }).statistics.stableLatencyMs
  * ```
  *
- * An element is known from the return of its add, or of the first read that had it. It is lost if the last
- * read that began after that misses it, and stale if an earlier one did.
+ * An element is known to exist once its add is acknowledged or a read returns it. Of the reads that begin later, the
+ * last one must contain the element, or it is lost. If only earlier ones miss it, those reads are stale.
  */
 export function checkSetFull(history: RecordedHistory, options: SetFullOptions = {}): SetFullResult {
   const operations = operationsOf(history, ['add', 'read'])

@@ -25,8 +25,8 @@ export interface SetStatistics {
   /** Elements that were found although all their adds failed. */
   readonly failed: number
   /**
-   * The number of elements that are missing from the final read, but were acknowledged only after it was called, so
-   * they do not count as lost.
+   * The number of elements that are missing from the final read but do not count as lost, because their add was
+   * acknowledged only after that read began.
    */
   readonly addedLater: number
 }

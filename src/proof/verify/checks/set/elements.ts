@@ -7,12 +7,15 @@ import { didNotHappen, type ElementKey, elementKey, never, wrongShape } from '..
 /** The combined result of all adds of one element, which may be added repeatedly. */
 export interface AddedElement {
   readonly value: HistoryValue
-  /** The call event of the first add that did not fail; `never` if all failed. */
+  /**
+   * The index in the history at which the element's first add was called, ignoring failed adds. `Infinity` if all adds
+   * failed.
+   */
   call: number
-  /** The earliest return event of an acknowledged add; `never` if there is none. */
+  /** The index in the history at which an add of the element was first acknowledged. `Infinity` if none was. */
   acknowledged: number
   acknowledgedTimeNs: number | undefined
-  /** The call of the first add, however it ended. */
+  /** The index in the history at which the element's first add was called, even if that add failed. */
   readonly firstCall: number
 }
 

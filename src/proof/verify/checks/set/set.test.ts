@@ -66,7 +66,7 @@ function slowSet(operations: readonly RecordedOperation[]): string {
   return operations.some(({ f }) => f === 'add') ? 'valid' : 'unknown'
 }
 
-/** Compares each element with each read, as Jepsen's checker does. */
+/** A brute-force reference for `checkSetFull`. It compares each element with each read, as Jepsen's checker does. */
 function slowSetFull(operations: readonly RecordedOperation[], linearizable: boolean) {
   const counts = { stable: 0, lost: 0, stale: 0, neverRead: 0 }
   let wrong = reads(operations).some(

@@ -11,7 +11,10 @@ export interface SimulatedClients {
   readonly seed: number
   readonly processes: number
   readonly operations: number
-  /** The fraction of calls that end as `info` (default 0). Half of them take effect, some much later. */
+  /**
+   * The fraction of calls whose outcome is unknown to the client (default 0). Half of them take effect, some much
+   * later.
+   */
   readonly unknownRate?: number
   /** The fraction of calls that fail without effect (default 0). */
   readonly failRate?: number
@@ -30,8 +33,8 @@ export interface Tools {
 }
 
 /**
- * Simulates concurrent clients that call an object at random, deterministically for a seed. As in Jepsen, a
- * process whose call ended as `info` continues under a new id.
+ * Simulates concurrent clients that call an object at random, deterministically for a seed. As in Jepsen, a client
+ * continues under a new process id after a call with an unknown outcome.
  */
 export function simulateClients(options: SimulatedClients): RecordedHistory {
   const random = seededRandom(options.seed)

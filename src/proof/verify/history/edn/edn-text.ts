@@ -13,7 +13,7 @@ export function ednText(value: HistoryValue): string {
   return textOf(value, false)
 }
 
-/** Formats a name as an EDN keyword if it is a valid one. */
+/** Formats a name as an EDN keyword, or as a quoted string if it is not a valid keyword. */
 export function keywordText(name: string): string {
   return /^[A-Za-z][\w.+*!?<>=-]*$/.test(name) ? `:${name}` : JSON.stringify(name)
 }

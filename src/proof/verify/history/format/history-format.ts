@@ -5,8 +5,8 @@ interface HistoryFormatEntry {
   readonly name: string
   readonly description: string
   /**
-   * The tool whose conventions, such as a register's initial value, checkers assume for this format. Dure's own files
-   * name the tool in their header.
+   * The tool that is assumed to have recorded files of this format. It determines checker defaults, such as a
+   * register's initial value. A file that Dure wrote names the tool in its header instead.
    */
   readonly origin: HistoryOrigin
 }
@@ -38,8 +38,8 @@ export function isHistoryFormat(value: unknown): value is HistoryFormat {
 }
 
 /**
- * The tool whose conventions, such as a register's initial value, checkers assume for a format, unless the file names
- * another tool.
+ * Returns the tool that is assumed to have recorded a file of this format, unless the file names another. The tool
+ * determines checker defaults, such as a register's initial value.
  */
 export function originOf(format: HistoryFormat): HistoryOrigin {
   return historyFormats.find(({ name }) => name === format)!.origin

@@ -9,8 +9,8 @@ import { readJson } from './read-json.ts'
 export const dureVersion = 1
 
 /**
- * Reads the header line, `{"dure-history":1,"origin":"dure"}`, and returns the origin: the tool whose conventions
- * checkers assume for this history.
+ * Reads the header line, `{"dure-history":1,"origin":"dure"}`, and returns its `origin`: the tool that recorded the
+ * history.
  */
 export function readDureHeader(source: TextSource): HistoryOrigin {
   const reader = new JsonReader(source)

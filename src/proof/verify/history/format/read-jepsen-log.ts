@@ -50,7 +50,8 @@ function readOperation(text: string, found: RegExpExecArray, line: number, index
   if (type === 'invoke' || type === 'ok')
     return { index, process, type, f: f!, value, ...(parts.length < 2 ? {} : { error: parts[1]! }) }
   if (parts.length >= 2) return { index, process, type, f: f!, value, error: parts[1]! }
-  // Older logs have the error where the value was: `:info⇥:cas⇥:timed-out`.
+  // Older Jepsen logs put the error keyword in the value column, as in `:info :cas :timed-out`. Detect it by its
+  // leading colon (character code 58).
   const isError = text.charCodeAt(found.index + found[0].length) === 58
   return isError
     ? { index, process, type, f: f!, value: null, error: value }

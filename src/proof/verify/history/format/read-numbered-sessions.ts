@@ -3,7 +3,10 @@ import type { SessionsReader, SessionsVisitor } from './sessions-visitor.ts'
 
 interface Transaction {
   readonly line: number
-  /** Three entries per step: whether it is a write, the key, and the value. */
+  /**
+   * The transaction's operations as a flat array, with three elements for each: whether it is a write, the key, and the
+   * value.
+   */
   readonly steps: (boolean | number | bigint)[]
 }
 
@@ -11,10 +14,10 @@ const operation = /^\s*([rw])\(\s*(\d{1,39})\s*,\s*(\d{1,39})\s*,\s*(\d{1,39})\s
 const aborted = '-1'
 
 /**
- * Reads operations that name their session and transaction, as Plume, PolySI, IsoVista and AWDIT write them: one
- * `w(key,value,session,transaction)` per line, with `-1` for an aborted transaction. Lines of different transactions
- * may be interleaved, and a session's transactions are in the order in which they begin. So the visitor is called only
- * after the whole text has been read.
+ * Reads the history format of the isolation checkers Plume, PolySI, IsoVista and AWDIT. Each line is one operation,
+ * such as `w(key,value,session,transaction)`; the transaction id -1 means aborted. A session's transactions are ordered
+ * by their first lines. Lines of different transactions may be interleaved, so the visitor is called only after the
+ * whole text has been read.
  */
 export class NumberedSessions implements SessionsReader {
   line = 0

@@ -3,7 +3,7 @@ import { HistoryError } from '../history-error.ts'
 import { parseHistory } from '../parse-history.ts'
 import { readSessions } from './read-sessions.ts'
 
-/** The visitor's calls, one per line. */
+/** Parses the chunks, and returns a description of each call that the visitor received. */
 function told(...chunks: readonly string[]): readonly string[] {
   const lines: string[] = []
   readSessions(chunks, {

@@ -70,8 +70,8 @@ export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition
 }
 
 /**
- * Peeks at the first operation to tell the format `r(key,value,session,transaction)` (`isNumbered`) from `r key value`.
- * The returned `text` is still the whole input.
+ * Peeks at the first operation to detect the format. `isNumbered` is true for `r(key,value,session,transaction)`, and
+ * false for `r key value`. The returned `text` is the whole input, including the peeked part.
  */
 function lookAtBeginning(chunks: Iterable<string>): {
   readonly isNumbered: boolean

@@ -1,9 +1,12 @@
 /**
- * Receives a history of sessions as it is read, without an object per operation, so that millions are fast.
- * Empty transactions and sessions are not reported.
+ * Callbacks that receive sessions, transactions and operations as a history is parsed. They avoid allocating an object
+ * for each of possibly millions of operations. Empty transactions and sessions are not reported.
  */
 export interface SessionsVisitor {
-  /** Called before the first transaction of each session, with the session's number from the text or else counted from 0. */
+  /**
+   * Called before the first transaction of each session. If the file does not number its sessions, they are numbered
+   * from 0.
+   */
   session(number: number): void
   /** Called before the first operation of each transaction. `event` is the index of the transaction's call event. */
   transaction(event: number): void

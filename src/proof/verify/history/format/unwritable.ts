@@ -19,8 +19,8 @@ export function unwritable(
 }
 
 /**
- * Throws unless the event has no timestamp, and its index equals its position in the history. Formats that store
- * neither field can hold only such events.
+ * Checks an event for an output format that stores neither timestamps nor indexes. Throws if the event has a timestamp,
+ * or if its index differs from its position in the history.
  */
 export function assertBare(event: HistoryEvent, position: number, form: string): void {
   if (event.index !== position)
