@@ -16,7 +16,7 @@ export interface LockRequest {
   readonly isRemote?: boolean
   /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined
-  /** Called when the request finds a holder or an earlier waiter ahead of it. */
+  /** Called when the request finds a holder or an earlier waiter ahead of it. It may abort `signal`. */
   readonly onBlocked?: () => void
   /** Called with each transient error that is retried. */
   readonly onRetry?: (error: unknown) => void
@@ -59,4 +59,5 @@ export interface WaitState {
 export function markBlocked(request: LockRequest, progress: WaitState): void {
   progress.isContended = true
   request.onBlocked?.()
+  request.signal?.throwIfAborted()
 }

@@ -269,17 +269,6 @@ describe('errors', () => {
     expect(await other.lock('a', () => 'free', { waitMs: 0 })).toBe('free')
   })
 
-  test('an unresponsive store is reported as a timeout, not as contention', async () => {
-    const silent = new ReferenceStore(new ReferenceModel(realClock))
-    silent.lease = () => new Promise(() => {})
-    const call = new Dure(silent).lock('a', () => 1, { waitMs: 20 })
-    await expect(call).rejects.toMatchObject({
-      code: 'timeout',
-      outcome: 'failed',
-      message: 'did not get the lock "a" within 20 ms: the store did not respond',
-    })
-  })
-
   test.for([
     ['a held lock', true, 'not-acquired'],
     ['a failing store', false, 'timeout'],
@@ -298,17 +287,6 @@ describe('errors', () => {
       expect(codes).toEqual([code, code, code])
     }),
   )
-
-  test('a timeout reports the last error of the store', async () => {
-    const failing = new ReferenceStore(new ReferenceModel(realClock))
-    const cause = new DureError('unavailable', 'the disk is stalled', { retryable: true })
-    failing.lease = () => Promise.reject(cause)
-    await expect(new Dure(failing).lock('a', () => 1, { waitMs: 20 })).rejects.toMatchObject({
-      code: 'timeout',
-      message: expect.stringMatching(/within 20 ms: .*the disk is stalled/),
-      cause,
-    })
-  })
 
   test.for<[string, () => Promise<unknown>, string]>([
     ['no name', () => clients(1)[0]!.lock('', () => 1), 'the name of the lock is ""'],

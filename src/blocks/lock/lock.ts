@@ -21,7 +21,10 @@ import { RemoteHolders } from './remote-holders.ts'
 import { CALL, WaitQueues } from './wait-queues.ts'
 
 export interface LockOptions {
-  /** How long to wait for the lock. By default there is no limit. With 0, there is one attempt and no waiting. */
+  /**
+   * How long to wait for other callers to release the lock. By default there is no limit. With 0, there is one attempt
+   * and no waiting. A short wait still acquires a free lock, because the store always has at least 2 seconds to respond.
+   */
   readonly waitMs?: number | undefined
   /** The maximum number of concurrent holders (default 1). All callers of the same lock must pass the same number. */
   readonly permits?: number | undefined
@@ -58,6 +61,11 @@ const SKIP_FAST_PATH_MS = 10_000
  * recently, the call fails with `not-acquired` instead of `timeout`.
  */
 const BUSY_EVIDENCE_MS = 1_000
+/**
+ * The minimum time that the store has to grant a lock or report it as taken, however short `waitMs` is. It allows for
+ * one store call that times out, and its retry.
+ */
+const RESPONSE_MS_MIN = 2_000
 const CONTENDED_MAX = 1_000
 
 /**
@@ -256,21 +264,26 @@ export class Locks {
     const { clock } = this.#context.runtime
     const isBusy = (): boolean => isBlocked || (lastError === undefined && clock.monotonicMs() < busyUntilMs)
     const onRetry = (error: unknown): void => void (lastError = error)
-    const timer = waitMs
-      ? this.#context.runtime.timer(waitMs, () =>
-          ended?.abort(
-            isBusy()
-              ? notAcquiredError(names, waitMs)
-              : noResponseError(names, waitMs, {
-                  obstacle: writeObstacleOf(this.#context.store),
-                  cause: lastError,
-                }),
-          ),
-        )
-      : undefined
-    const request = ended === undefined ? base : { ...base, signal: ended.signal, onRetry }
     const held: Held[] = []
     const admissions: Admission[] = []
+    let admittedMs = 0
+    /** Set once `waitMs` has passed. The call then ends with this error as soon as it finds the lock taken. */
+    let overdueError: DureError | undefined
+    const onDeadline = (waitedMs: number): void => {
+      overdueError = notAcquiredError(names, waitedMs)
+      if (isBusy()) return ended?.abort(overdueError)
+      const timeOut = (): void => {
+        const obstacle = writeObstacleOf(this.#context.store)
+        ended?.abort(noResponseError(names, waitedMs, { obstacle, cause: lastError }))
+      }
+      const leftMs = admittedMs + RESPONSE_MS_MIN - clock.monotonicMs()
+      if (leftMs <= 0) return timeOut()
+      timer = this.#context.runtime.timer(leftMs, timeOut)
+      // Let the next local waiters go on to the store. Behind this call, they would report an outage as contention.
+      for (const admission of admissions.splice(0)) admission.leave(false)
+    }
+    let timer = waitMs ? this.#context.runtime.timer(waitMs, () => onDeadline(waitMs)) : undefined
+    const request = ended === undefined ? base : { ...base, signal: ended.signal, onRetry }
     try {
       // First wait in this process's in-memory queue for each lock. Two kinds of call skip it: a call with `waitMs: 0`,
       // which never waits, and a nested call, which must wait in the store where deadlock detection can see it.
@@ -278,7 +291,8 @@ export class Locks {
         admissions.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
       }
       isBlocked = false
-      if (admissions.some(({ wasBusy }) => wasBusy)) busyUntilMs = clock.monotonicMs() + BUSY_EVIDENCE_MS
+      admittedMs = clock.monotonicMs()
+      if (admissions.some(({ wasBusy }) => wasBusy)) busyUntilMs = admittedMs + BUSY_EVIDENCE_MS
       const isContended = waitMs !== 0 && names.some((name) => this.#contended.has(name))
       const immediate = isContended
         ? undefined
@@ -288,7 +302,10 @@ export class Locks {
       // Acquire the locks one at a time, sorted by name. All callers use this order, so they cannot deadlock.
       for (const [index, name] of names.entries()) {
         let wasBlocked = false
-        const onBlocked = (): void => void (wasBlocked = isBlocked = true)
+        const onBlocked = (): void => {
+          wasBlocked = isBlocked = true
+          if (overdueError !== undefined) ended?.abort(overdueError)
+        }
         const isNested = base.isNested || index > 0
         held.push(await this.#queues.wait(name, { ...request, isNested, onBlocked }))
         this.#recordContention(name, wasBlocked)
