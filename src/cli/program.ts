@@ -29,6 +29,10 @@ export async function runCommandLine(
   const styles = { stdout: styleFor(shell.stdout, shell.env), stderr: styleFor(shell.stderr, shell.env) }
   const context: CommandContext = { shell, styles, exitCode: exitCodes.fine }
   const program = await createProgram(context, version, args, index)
+  let isWrite = false
+  program.hook('preAction', (_program, command) => {
+    isWrite = command.parent === program && ['put', 'delete'].includes(command.name())
+  })
   try {
     await program.parseAsync(withEngineAddress(args), { from: 'user' })
     return context.exitCode
@@ -36,7 +40,7 @@ export async function runCommandLine(
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.fine : exitCodes.usage
     // An error after Ctrl-C is expected, so it is not reported.
     if (shell.interrupted.aborted) return exitCodes.interrupted
-    reportError(context, args, error)
+    reportError(context, args, error, isWrite)
     return exitCodeOf(error)
   }
 }
@@ -123,7 +127,12 @@ const exitCodesHelp = [
   '  130  interrupted',
 ].join('\n')
 
-function reportError(context: CommandContext, args: readonly string[], error: unknown): void {
+function reportError(
+  context: CommandContext,
+  args: readonly string[],
+  error: unknown,
+  isWrite: boolean,
+): void {
   const { styles } = context
   const isForeseen = error instanceof DureError
   if (args.includes('--json')) {
@@ -142,7 +151,6 @@ function reportError(context: CommandContext, args: readonly string[], error: un
   say(context, `${styles.stderr('bad', 'error')}  ${error.message}`)
   // Only `put` and `delete` print a line that says whether the failed write may have taken effect. An import reports
   // its own progress.
-  const isWrite = args.some((argument) => ['put', 'delete'].includes(argument))
   if (!isWrite || error.code === 'invalid') return
   const outcome = {
     failed: 'outcome: failed. The write was not applied, and will not be.',

@@ -193,6 +193,7 @@ export const readersOfDates: readonly string[] = [
 /** Packages with one home. */
 export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   '@bomb.sh/tab': ['src/cli'],
+  '@exodus/bytes': ['src/cli/import'],
   '@hono/node-server': ['src/server', 'src/dashboard/api'],
   '@opentelemetry/api': ['src/tracing'],
   'cassandra-driver': ['src/engines/cassandra'],

@@ -137,7 +137,8 @@ describe('nothing is left of a restore that is refused', () => {
 
 test('data that a crash left half restored can be neither started nor restored into', async () => {
   mkdirSync(join(into, UNFINISHED_RESTORE), { recursive: true })
-  const unfinished = /did not finish: remove that directory and restore again/
+  const unfinished =
+    /did not finish.*dure copy, run that command again.*remove that directory and restore again/
   expect((await refusal()).message).toMatch(unfinished)
   expect(() => readClusterFile(into)).toThrow(unfinished)
   await expect(openDirectory(into)).rejects.toThrow(unfinished)

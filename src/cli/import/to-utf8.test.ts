@@ -5,12 +5,13 @@ import { toUtf8 } from './to-utf8.ts'
 const json = '{"id":"a","name":"Zoë"}\n{"id":"b","name":"日本 👩‍🎨"}\n'
 const utf16le = Buffer.from(`\ufeff${json}`, 'utf16le')
 
-async function read(bytes: Uint8Array, chunkBytes: number): Promise<string> {
+async function read(bytes: Uint8Array, chunkBytes: number, encoding?: string): Promise<string> {
   async function* chunks() {
     for (let i = 0; i < bytes.length; i += chunkBytes) yield bytes.subarray(i, i + chunkBytes)
   }
   let text = ''
-  for await (const { json } of readRecords(toUtf8(chunks(), 'a.jsonl'), 'a.jsonl')) text += `${json}\n`
+  for await (const { json } of readRecords(toUtf8(chunks(), 'a.jsonl', encoding), 'a.jsonl'))
+    text += `${json}\n`
   return text
 }
 
@@ -40,4 +41,37 @@ test.for([
   ['a file cut in a letter', Buffer.from(json).subarray(0, 21), 'it ends in the middle of record 1'],
 ] as const)('%s is refused by name', async ([_, bytes, message]) => {
   await expect(read(bytes, 1_000)).rejects.toThrow(message)
+})
+
+// The bytes are from Python's codecs.
+test.for([
+  ['euc-kr', '똠양꿍', '8c63bee7b2e1'],
+  ['cp949', '커피샾 김설믜 €', 'c4bfc7c798de20b1e8bcb392de20a2e6'],
+  ['windows-1252', '€“”‘’', '8093949192'],
+  ['cp932', '表①髙～ｱ', '955c8740eee08160b1'],
+  ['gbk', '朱镕基', 'd6ece946bbf9'],
+  ['gb18030', '𠮷', '9534b235'],
+  ['cp950', '許功蓋碁€', 'b35ca55cbb5cf9d6a3e1'],
+  ['big5', '嘅𨋢', '9def9df2'],
+  ['iso-8859-16', 'șț', 'bafe'],
+] as const)('%s decodes %s at any chunk size', async ([encoding, text, hex]) => {
+  const bytes = Buffer.concat([Buffer.from('{"id":"'), Buffer.from(hex, 'hex'), Buffer.from('"}')])
+  for (const chunkBytes of [1, 3, 1_000])
+    expect(await read(bytes, chunkBytes, encoding)).toBe(`{"id":"${text}"}\n`)
+})
+
+test.for([
+  ['euc-kr', '\x8c"}\n'],
+  ['euc-kr', '\xb0\n'],
+  ['euc-kr', '\xb0'],
+  ['shift_jis', '\x81"}'],
+  ['gbk', '\xff"}'],
+  ['big5', '\x80"}'],
+  ['windows-1253', '\xaa"}'],
+] as const)('invalid %s is rejected with its line (%#)', async ([encoding, end]) => {
+  const bytes = Buffer.from(`{}\r\n{}\r{}\n{"id":"${end}`, 'latin1')
+  for (const chunkBytes of [1, 3, 1_000])
+    await expect(read(bytes, chunkBytes, encoding)).rejects.toThrow(
+      `line 4 of a.jsonl is not valid ${encoding}`,
+    )
 })

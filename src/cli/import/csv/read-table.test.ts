@@ -94,3 +94,21 @@ test.for<readonly [string | Uint8Array, string, string?]>([
     stderr: expect.stringContaining(message),
   })
 })
+
+test.for([
+  'id\tn\n1\t"\n2\t"\n3\tx\n',
+  'id,n,m\r\n1,",a\r\n2,x,b\r\n\r\n3,",c\r\n',
+  'n\tid\n"\t1\n"\t2\nx\t3\n',
+])('ditto marks that merge the rows of %j get a warning', async (text) => {
+  expect((await imported(text)).stderr).toMatch(/warning +line 2 has a quoted cell .* --literal-quotes/)
+  const { values, stderr } = await imported(text, '--literal-quotes')
+  expect(values).toHaveLength(3)
+  expect(stderr).not.toContain('warning')
+})
+
+test.for([table, 'id,address,n\n1,"1 Main St\nSalem, OR",2\n', 'id\n"a\nb"\n'])(
+  'the multi-line cell in %j gets no warning',
+  async (text) => {
+    expect((await imported(text)).stderr).not.toContain('--literal-quotes')
+  },
+)

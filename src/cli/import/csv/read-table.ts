@@ -45,12 +45,19 @@ export async function* readTable(
   const cellSource = { ...source, separator: layout.separator }
   let last: Row | undefined
   let formula: string | undefined
+  let hasMergedRows = false
   let number = 0
   for await (const row of readRows(all, name, layout)) {
     if (row.line <= headerLine) continue
     if (repeatsHeader(row, header)) {
       if (repeats.count++ === 0) repeats.firstLine = row.line
       continue
+    }
+    if (!hasMergedRows && looksLikeMergedRows(row, columns, layout)) {
+      hasMergedRows = true
+      warn(
+        `line ${row.line} has a quoted cell that seems to contain later rows, which are not imported as records: if its quotation marks are ordinary characters, such as ditto marks, import again with --literal-quotes`,
+      )
     }
     checkWidth(row, columns, layout, source)
     for (const column of unnamed) {
@@ -118,13 +125,34 @@ function columnsOf(
   }))
 }
 
+/**
+ * Whether a row spans several lines that would each be a complete row if quotation marks were ordinary characters. Two
+ * ditto marks (") in a column have this effect: they are valid quoting for everything between them.
+ */
+function looksLikeMergedRows({ cells }: Row, columns: readonly Column[], { separator }: Layout): boolean {
+  if (!cells.some((cell) => /[\r\n]/.test(cell))) return false
+  // Any line is a complete row of a table with one column, so only quotation marks alone on their lines are evidence.
+  if (columns.length === 1) return /^[\r\n]/.test(cells[0]!) && /[\r\n]$/.test(cells[0]!)
+  const widths = cells
+    .join(separator)
+    .split(/[\r\n]+/)
+    .map((line) => line.split(separator).length)
+  return widths.every(
+    (width) => width >= requiredWidth(columns) && width <= Math.max(columns.length, cells.length),
+  )
+}
+
+/** The number of cells up to the last column that has a name. */
+const requiredWidth = (columns: readonly Column[]): number =>
+  columns.findLastIndex(({ isUnnamed }) => !isUnnamed) + 1
+
 function checkWidth(
   { cells, line }: Row,
   columns: readonly Column[],
   layout: Layout,
   source: TableSource,
 ): void {
-  const named = columns.findLastIndex(({ isUnnamed }) => !isUnnamed) + 1
+  const named = requiredWidth(columns)
   const isLong = cells.slice(columns.length).some((cell) => cell.trim() !== '')
   if (!isLong && (cells.length >= named || source.allowShortRows)) return
   const advice = isLong

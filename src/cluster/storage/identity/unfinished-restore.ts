@@ -5,4 +5,4 @@
 export const UNFINISHED_RESTORE = 'unfinished-restore'
 
 export const unfinishedRestore = (directory: string): string =>
-  `a restore into ${directory} did not finish: remove that directory and restore again. If it was dure copy, run that command again`
+  `a copy or restore into ${directory} did not finish. If it was dure copy, run that command again to resume it. If it was dure restore, remove that directory and restore again`

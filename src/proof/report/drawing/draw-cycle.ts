@@ -18,7 +18,7 @@ export const CYCLE_EDGES_MAX = 10
 export function drawCycle({ edges }: Cycle, transactions: readonly Transaction[]): Html {
   const layout = layOutCycle(edges.length)
   const { width, height } = layout
-  return html`<div class="drawing"><svg class="cycle" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="group" aria-label="A circle of ${edges.length} transactions">
+  return html`<div class="drawing"><svg class="cycle" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="group" aria-label="A cycle of ${edges.length} transactions">
 <defs><marker id="arrow" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse" orient="auto"><path class="arrow-head" d="M0 0.5L8 4L0 7.5z"/></marker></defs>
 ${edges.map(({ kind }, i) => drawEdge(layout.edges[i]!, kind, i + 1))}
 ${edges.map(({ from }, i) => drawBox(layout.nodes[i]!, transactions[from]!, i + 1))}</svg></div>`

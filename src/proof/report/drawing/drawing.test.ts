@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { BOX_HEIGHT, BOX_WIDTH, layOutCycle } from './cycle-layout.ts'
+import { drawCycle } from './draw-cycle.ts'
 import { CHARACTER_WIDTH, type DrawnOperation, layOutSpaceTime } from './space-time.ts'
 
 describe('a space-time drawing', () => {
@@ -63,4 +64,8 @@ describe('a drawing of a cycle', () => {
       }
     },
   )
+})
+
+test('the accessible name of a cycle drawing calls it a cycle', () => {
+  expect(drawCycle({ name: 'G0', edges: [], rulesOut: [] }, []).text).toContain('aria-label="A cycle of')
 })
