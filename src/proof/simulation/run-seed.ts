@@ -72,6 +72,8 @@ const LIVENESS_MS_MAX = 30_000
  * move at a time, and transferring a snapshot in small chunks to a slow disk can take a minute.
  */
 const REST_MS_MAX = 600_000
+/** How often the final deadline is extended for a watcher that is still receiving changes. */
+const CATCH_UP_EXTENSIONS_MAX = 4
 
 /**
  * Runs one simulated cluster from boot to verdict: a fault phase with clients and the nemesis, a liveness
@@ -276,7 +278,9 @@ function* live(
   const hasNoLeases = () => cluster.alive.every(({ node }) => node!.groups[0]!.stateMachine.leaseCount === 0)
   const isSame = () =>
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
-  if (!(yield { world, until: isSame, withinMs: load.endWithinMs })) {
+  for (let extensions = 0; !(yield { world, until: isSame, withinMs: load.endWithinMs }); extensions++) {
+    // A watcher with a tiny flow-control window gets only a few changes per round trip, so it may need more time.
+    if (churn.isCatchingUp && extensions < CATCH_UP_EXTENSIONS_MAX) continue
     const what = !operator.isSettled
       ? 'not all healthy nodes can be made voters'
       : (churn.unfinished ?? 'the nodes do not converge to the same state, or they keep expired leases')

@@ -109,6 +109,13 @@ export class Churn {
     return this.#watchers.every(({ isAtEnd }) => isAtEnd)
   }
 
+  /** Whether a watcher is behind, but has consumed a change within the last second. */
+  get isCatchingUp(): boolean {
+    return this.#watchers.some(
+      ({ isAtEnd, lastChangeMs }) => !isAtEnd && lastChangeMs > this.#world.nowMs - 1_000,
+    )
+  }
+
   /**
    * Describes how some watcher's local copy of its range differs from the stored rows; undefined if all copies match.
    * Read it only after the watchers have caught up.

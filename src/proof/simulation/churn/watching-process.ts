@@ -42,6 +42,8 @@ const OLDER_PROBABILITY = 0.25
  */
 export class WatchingProcess {
   readonly counts = { reopened: 0, compacted: 0 }
+  /** The virtual time at which the watcher last consumed a change. */
+  lastChangeMs = 0
   readonly #world: Simulation
   readonly #process: SimulatedProcess
   readonly #addresses: readonly string[]
@@ -220,6 +222,7 @@ export class WatchingProcess {
     const batch = this.#stream?.take()
     if (batch === undefined) return false
     this.#checked!.given(batch)
+    if (batch.changes.length > 0) this.lastChangeMs = this.#world.nowMs
     for (const change of batch.changes) this.#copy.apply(change)
     this.#copy.reached({ history: this.#stream!.position!.history, ...batch.upTo })
     return true
