@@ -331,3 +331,46 @@ test('mistakes are explained', async () => {
   const guarantees = { ...dure.store.guarantees, changeTracking: false }
   expect(() => clientWith(dure, { guarantees }).keyspace<Item>('items', { indexes })).toThrow('cannot track')
 })
+
+test.for([
+  ['no index', {}],
+  ['only another index', { indexes: { n: indexes.n } }],
+] as const)('a busy writer that declares %s does not block writes to a unique index', async ([, options]) => {
+  const { dure, items } = await setUp()
+  await items.put('first', { n: 0, code: 'first' })
+  const foreign = dure.keyspace<Item>('items', options)
+  let n = 0
+  // The row `hot` changes before every commit, so its repair always conflicts.
+  await foreign.put('hot', { n, code: 'hot' })
+  const client = clientWith(dure, {
+    async commit(...call) {
+      await foreign.put('hot', { n: ++n, code: 'hot' })
+      await foreign.put(`new${n}`, { n, code: `new${n}` })
+      return dure.store.commit(...call)
+    },
+  })
+  const contended = client.keyspace<Item>('items', { indexes })
+  await contended.put('a', { n: 0, code: 'a' })
+  await client.transact((tx) => tx.put(contended, 'b', { n: 0, code: 'b' }))
+  for (const code of [`new${n}`, 'hot', 'a', 'b'])
+    await expect(contended.put('c', { n: 0, code })).rejects.toMatchObject({ code: 'not-unique' })
+
+  // A row that has a duplicate value stays writable, and the duplicate is reported.
+  await foreign.put('twin', { n: 0, code: 'hot' })
+  await contended.put('twin', { n: 1, code: 'hot' })
+  await expect(items.index('code').ready()).rejects.toThrow('"hot" and "twin"')
+})
+
+test('a duplicate is reported if a writer without indexes stores it between the check and the commit', async () => {
+  const { dure, items, plain } = await setUp()
+  await items.put('first', { n: 0 })
+  const client = clientWith(dure, {
+    async commit(...call) {
+      await plain.put('b', { n: 0, code: 'same' })
+      return dure.store.commit(...call)
+    },
+  })
+  const contended = client.keyspace<Item>('items', { indexes })
+  await client.transact((tx) => tx.put(contended, 'a', { n: 0, code: 'same' }))
+  await expect(items.index('code').ready()).rejects.toThrow('"a" and "b"')
+})

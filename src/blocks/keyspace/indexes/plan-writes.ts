@@ -4,6 +4,7 @@ import type {
   Expiry,
   Operation,
   RangeComparison,
+  StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -69,6 +70,8 @@ interface RowState {
   readonly version: Version
   readonly isMarked: boolean
 }
+
+type Row = Pick<StoredRow, 'key' | 'value'>
 
 const NEW_ROW: RowState = { record: NO_RECORD, version: absent, isMarked: false }
 
@@ -150,6 +153,9 @@ export class WritePlanner {
    *
    * Without `repairsFirst` the plan is optimistic: it assumes that all rows are indexed and that the new unique values
    * are free. The plan's commit conditions fail if either assumption is wrong.
+   *
+   * With `repairsFirst` it checks the rows that are not indexed yet, and the commit succeeds even if more such rows are
+   * written meanwhile. Otherwise a steady writer that does not declare the index would block all other writers.
    */
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
@@ -163,8 +169,8 @@ export class WritePlanner {
       }
       const { slots, claims } = this.#slots(catalog)
       const repair = new Repair(this.#space, catalog, this.#call)
-      if (claims.length > 0 && repairsFirst)
-        await repair.foreignWrites([...new Set(claims.map(({ index }) => index))])
+      let unrepaired: Iterable<Binary> = []
+      if (claims.length > 0 && repairsFirst) unrepaired = await repair.foreignWrites(indexesOf(claims))
       else if (claims.length > 0) await context.store.syncChangeMarks?.(name, this.#call.options())
       const keys = this.#writes.flatMap(({ key }) => [layout.record(key), layout.mark(key)])
       const [[definitions, ...found], holders] = await Promise.all([
@@ -176,6 +182,7 @@ export class WritePlanner {
         continue
       }
       if (holders !== undefined && !(await this.#areFree(claims, holders, repair))) continue
+      await this.#checkUnrepairedRows([...unrepaired], claims)
       await this.#checkUnindexedRows(catalog, claims)
       this.#set.expectsInsert = found.every(({ exists }) => !exists)
       const rows = this.#writes.map((_, i) => ({
@@ -191,7 +198,7 @@ export class WritePlanner {
     catalog: Catalog,
     { slots, claims }: Slots,
     rows: readonly RowState[],
-    holders: readonly RangeComparison[] = claims.map(({ slot }) => this.#assumedHolders(slot, rows)),
+    holders?: RangeComparison[],
   ): IndexChanges {
     const { layout } = this.#space
     const comparisons = [catalog.comparison]
@@ -202,7 +209,11 @@ export class WritePlanner {
       const change = { key, bytes, expiry, slots: slots[i]!, before, isWritten: true, isMarked }
       operations.push(...rowOperations(layout, catalog, change))
     }
-    return { comparisons, ranges: [...this.#noForeignWrites(claims), ...holders], operations }
+    const ranges = holders ?? [
+      ...this.#noForeignWrites(claims),
+      ...claims.map(({ slot }) => this.#assumedHolders(slot, rows)),
+    ]
+    return { comparisons, ranges, operations }
   }
 
   /**
@@ -298,19 +309,38 @@ export class WritePlanner {
     return claims.filter(({ index }) => !catalog.isReady(index))
   }
 
+  /** Throws `not-unique` if one of these rows, which changed during their repair, has a value that is being written. */
+  async #checkUnrepairedRows(unrepaired: readonly Binary[], claims: readonly UniqueClaim[]): Promise<void> {
+    if (unrepaired.length === 0) return
+    const keys = [...unrepaired, ...claims.map(({ write }) => write.key)].map((key) =>
+      this.#space.layout.row(key),
+    )
+    const found = await this.#call.get(keys)
+    await this.#checkRows(
+      found.flatMap((row, i) => (row.exists ? { key: keys[i]!, value: row.value } : [])),
+      claims,
+    )
+  }
+
   /**
-   * Checks uniqueness by scanning the rows while a unique index is still being built, and throws `not-unique` for a
-   * duplicate. A duplicate written after the scan is caught at commit: every write leaves either an index entry or a
-   * needs-reindexing marker, and the commit's conditions check for both.
+   * Scans the rows of a keyspace whose unique index is still being built, and throws `not-unique` if one has a value
+   * that is being written. If another process with this index takes the value after the scan, it adds an index entry,
+   * which makes this commit fail.
    */
   async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
     const claims = this.#claimsToScan(catalog, all)
     if (claims.length === 0 || !(await this.#isSmall(catalog))) return
     const range = prefixRange(this.#space.layout.row(''))
-    const indexes = new Set(claims.map(({ index }) => index))
+    await this.#checkRows(this.#space.context.store.range(range, this.#call.options()), claims)
+  }
+
+  /** Throws `not-unique` if a write would take a unique value that one of `rows` has. `rows` must include the written rows. */
+  async #checkRows(rows: Iterable<Row> | AsyncIterable<Row>, claims: readonly UniqueClaim[]): Promise<void> {
+    const prefix = this.#space.layout.row('')
+    const indexes = indexesOf(claims)
     const holders = new Map<Slot | undefined, Binary[]>(claims.map(({ slot }) => [slot, []]))
-    for await (const row of this.#space.context.store.range(range, this.#call.options())) {
-      const key = restOf(row.key, range.from)
+    for await (const row of rows) {
+      const key = restOf(row.key, prefix)
       for (const index of indexes) holders.get(await this.#slotOfRow(index, key, row.value))?.push(key)
     }
     for (const claim of claims) {
@@ -355,6 +385,10 @@ export class WritePlanner {
     )
   }
 }
+
+const indexesOf = (claims: readonly UniqueClaim[]): DeclaredIndex[] => [
+  ...new Set(claims.map(({ index }) => index)),
+]
 
 const emptyRange = (prefix: Uint8Array): RangeComparison => ({ ...prefixRange(prefix), rows: [] })
 

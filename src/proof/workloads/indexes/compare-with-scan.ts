@@ -12,6 +12,8 @@ export interface Item {
    * the same code.
    */
   readonly keptCode?: boolean
+  /** The highest version of any row just before this write began. */
+  readonly startVersion?: number
   /** Whether the row has a TTL. Once it expires, the row's index entries may be removed before the row is. */
   readonly expires?: boolean
 }
@@ -88,15 +90,16 @@ export function compareWithScans({
  * Finds writes that the unique index should have rejected. If two rows in a snapshot have the same `code`, the newer
  * row's write is such a violation.
  *
- * Without change tracking there is an exception: the index may not yet know of an older row that was written by a
- * process that declares no indexes.
+ * There is one exception: the index may not know of a row that a process without indexes wrote during the newer write.
  */
-export function findDuplicates(snapshot: readonly Row[], hasChangeTracking: boolean): Difference[] {
+export function findDuplicates(snapshot: readonly Row[]): Difference[] {
   const holders = snapshot.filter(({ value }) => value.code !== undefined && !value.expires)
   return holders.flatMap((row): Difference[] => {
     const older = holders.find(
       ({ value, version }) =>
-        value.code === row.value.code && version < row.version && (hasChangeTracking || !value.isForeign),
+        value.code === row.value.code &&
+        version < row.version &&
+        (!value.isForeign || version <= row.value.startVersion!),
     )
     if (row.value.isForeign || row.value.keptCode || older === undefined) return []
     const explanation = `The unique index let ${row.key} take the code ${row.value.code} at version ${row.version}, which ${older.key} has had since version ${older.version}.`

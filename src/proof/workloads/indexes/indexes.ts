@@ -3,6 +3,7 @@ import { Monitor } from '../../../blocks/core/monitor.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { NAME_CHARACTERS_MAX } from '../../../foundation/resource-name.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list.ts'
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
@@ -146,9 +147,11 @@ class Program {
     const item = { n, isForeign, expires, ...(code !== null && { code }) }
     const options = { timeoutMs, ...(expires && { ttlMs: TTL_MS }) }
     if (isForeign || code === null) return void (await keyspace.put(`hot${key}`, item, options))
-    const { value, version } = await keyspace.get(`hot${key}`, { timeoutMs })
+    const rows = await this.#scan('hot', timeoutMs)
+    const startVersion = Math.max(0, ...rows.map(({ version }) => version))
+    const { value, version = absent } = rows.find((row) => row.key === `hot${key}`) ?? {}
     const keptCode = value?.code === code
-    await keyspace.put(`hot${key}`, { ...item, keptCode }, { ...options, ifVersion: version })
+    await keyspace.put(`hot${key}`, { ...item, keptCode, startVersion }, { ...options, ifVersion: version })
   }
 
   async compare(
@@ -177,7 +180,7 @@ class Program {
     }
     return [
       ...compareWithScans({ index, selects, reverse: range.reverse, before, pages, after }),
-      ...findDuplicates(after, this.#context.store.guarantees.changeTracking === true),
+      ...findDuplicates(after),
     ]
   }
 
