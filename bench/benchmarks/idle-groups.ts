@@ -7,9 +7,9 @@ import { formatNumber, formatTable } from '../report/table.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'
 
 const GROUPS = 1_000
-const SECONDS = { quick: 5, normal: 15, full: 120 } as const
-/** Lets the offset commits and garbage collections that follow the start finish. */
-const SETTLE_MS = 3_000
+const SECONDS = { quick: 5, normal: 30, full: 120 } as const
+/** Lets the offset commits finish, and the full garbage collections that V8 runs some seconds after a burst of work. */
+const SETTLE_MS = { quick: 3_000, normal: 20_000, full: 20_000 } as const
 const DELIVERY_TIMEOUT_MS = 60_000
 
 /** The events that are published before and after the idle period. */
@@ -40,6 +40,7 @@ export async function idleGroups(settings: Settings): Promise<Report<IdleGroupsD
   await cluster.start()
   const dure = await open({ connect: cluster.target.addresses })
   cleanup.defer(() => dure.close())
+  await sleep(SETTLE_MS[settings.mode])
   const withoutGroups = await measureIdle(cluster.pids, measureMs / 3)
   settings.progress(`without groups: ${formatNumber(withoutGroups.totalCores)} cores`)
 
@@ -61,6 +62,7 @@ export async function idleGroups(settings: Settings): Promise<Report<IdleGroupsD
   }
   // A group that has handled an event has finished joining.
   await deliver('first')
+  await sleep(SETTLE_MS[settings.mode])
   const withGroups = await measureIdle(cluster.pids, measureMs)
   const deliveryMs = await deliver('second')
   const data: IdleGroupsData = { groups: GROUPS, withoutGroups, withGroups, deliveryMs }
@@ -68,7 +70,6 @@ export async function idleGroups(settings: Settings): Promise<Report<IdleGroupsD
 }
 
 async function measureIdle(serverPids: readonly number[], measureMs: number): Promise<IdleCost> {
-  await sleep(SETTLE_MS)
   const time = new ProcessorTime(serverPids)
   await sleep(measureMs)
   const { clientCores, serverCores } = time.cores()
