@@ -87,7 +87,7 @@ export class RaceTimeline {
     this.#dependencies = dependencies
   }
 
-  /** How much earlier a race step that starts now would have started if a worker had been running all the time. */
+  /** How far the race's timeline is behind real time, because no worker was running the saga for a while. */
   get lagMs(): number {
     return this.#lag === 'catching-up' ? Math.max(0, Math.floor(this.#nowMs() - this.#clockMs)) : this.#lag
   }

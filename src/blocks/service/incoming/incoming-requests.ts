@@ -127,8 +127,8 @@ export class IncomingRequests {
         'idempotent-mounted-twice',
         'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
       )
-      // If only this second instance of the middleware has `callerOf`, mark the response as not replayable. The first
-      // instance stores the response without that identity, and so could replay it to a different user.
+      // The inner middleware identifies the caller with `callerOf`, but the outer one, which stores the response, does
+      // not. Mark the response as not replayable, so that it cannot be replayed to a different user.
       if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
       await responder.run(false)
       return undefined

@@ -313,8 +313,8 @@ export class Delivery<Data> {
     }
     if (slot.signal.aborted) return undefined
     // Whether the attempt may have failed because it was fenced off. Fencing normally causes a `lease-lost` error. In
-    // an SQL transaction it fails the application's own COMMIT instead, which Dure sees only as a commit with an
-    // unknown outcome (`#openCommits`).
+    // an SQL transaction, the application's own COMMIT fails instead. Dure does not see the result of that COMMIT, so
+    // any such commit (`#openCommits`) may have been fenced off.
     const mayBeFenced = !isTimedOut && (isLeaseLost || this.#openCommits > 0)
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.

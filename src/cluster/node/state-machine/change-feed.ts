@@ -239,7 +239,7 @@ export class ChangeFeed {
 
   #dropOldest(changes: RowChange[]): void {
     let head = this.#blocks[0]!
-    // The first block can already be used up, because an emptied block is kept as long as it is the only one.
+    // All entries of the first block may be gone already, because an empty block is kept while it is the only one.
     if (this.#head === head.count) head = this.#dropBlock(changes)
     this.#compactedIndex = logIndex(head.indexAt(this.#head))
     this.#entryCount--

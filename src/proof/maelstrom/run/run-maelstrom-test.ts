@@ -75,7 +75,7 @@ export interface MaelstromRun {
   /** Statistics of the calls, by function name. */
   readonly calls: Readonly<Record<string, CallStatistics>>
   readonly messages: MessageStatistics
-  /** Messages per client call: in total, and between nodes and services. */
+  /** Messages per client call: `all` counts every message, and `servers` omits those to and from clients. */
   readonly messagesPerCall: { readonly all: number; readonly servers: number } | undefined
   readonly availability: Availability
   /** The number of injected faults, by kind. */

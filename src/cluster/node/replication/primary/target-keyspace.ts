@@ -9,7 +9,7 @@ import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
 
 /**
  * The primary-replica keyspace that a request is for, or undefined. Throws an error naming any operation that such a
- * keyspace cannot guarantee.
+ * keyspace does not support.
  */
 export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
   switch (request.kind) {

@@ -26,7 +26,7 @@ export async function readAndCheck(
   return { rows, fields, check: found, connection }
 }
 
-/** Calls `read` with a connection to a server that may serve the statement. */
+/** Calls `read` with a connection to the replica or primary that the shard chooses for this read. */
 export function readOnShard(
   servers: MariadbServers,
   statement: Statement,
