@@ -72,6 +72,8 @@ const programSuites: readonly Suite[] = [
       'src/cli/postgres/postgres-command.test.ts',
       'src/cli/service/service-commands.test.ts',
       'src/proof/clusters/start-test-cluster.test.ts',
+      'test/application/examples.test.ts',
+      'test/application/saas.test.ts',
       'test/application/shared-suites.test.ts',
       'test/conformance/remote-engine.test.ts',
       'test/http/authorization.test.ts',
@@ -79,28 +81,13 @@ const programSuites: readonly Suite[] = [
       'test/launch',
       'test/pages/api-page.test.ts',
       'test/pages/getting-started.test.ts',
+      'test/pages/hidden-types.test.ts',
       'test/pages/unit-testing-page.test.ts',
       'test/promises',
+      'test/proof/operations-page.test.ts',
     ],
-    // The suite `computation` runs these.
-    options: ['--exclude=test/promises/surface/**'],
   },
 ]
-
-/** Slow files that only query the compiler or run on virtual time. They use the CPU while other suites wait for servers. */
-const computation: Suite = {
-  name: 'computation',
-  paths: [
-    'src/blocks/queue/claim/random-faults.test.ts',
-    'src/proof/operations/keyspace-removal.test.ts',
-    'test/application/examples.test.ts',
-    'test/application/saas.test.ts',
-    'test/pages/hidden-types.test.ts',
-    'test/promises/surface',
-    'test/proof/operations-page.test.ts',
-  ],
-  isBackground: true,
-}
 
 /** Each way to install the package. It builds the package several times, which only computes. */
 const installMethods: Suite = {
@@ -131,7 +118,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 
 /** The test files that `npm test` leaves out. */
 export function slowFiles(): string[] {
-  const patterns = [...programSuites, computation, deployment, mysql, installMethods]
+  const patterns = [...programSuites, deployment, mysql, installMethods]
     .flatMap(({ paths }) => paths)
     .concat(SLOW_SIMULATIONS, RUN_BY_CHECK)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
@@ -206,7 +193,7 @@ const millionRows: Suite = {
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
-  ci: [...programSuites, seeds('2', 100), bruteForce(10_000), computation],
+  ci: [...programSuites, seeds('2', 100), bruteForce(10_000)],
   long: [
     chaos,
     deployment,

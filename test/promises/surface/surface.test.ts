@@ -31,7 +31,7 @@ describe.for(releases)('release %s', (commit) => {
 
   // This makes thousands of sequential compiler queries, which is slow on a busy machine.
   test('every name that it exported is there, with its methods, options and choices', {
-    timeout: 1_800_000,
+    timeout: 600_000,
   }, () => {
     const before = released('names')
     const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
