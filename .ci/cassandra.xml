@@ -1,4 +1,4 @@
-<!-- The jars of a Cassandra, for tests and benchmarks: docs/engines/cassandra.md has the command. -->
+<!-- The jars of a Cassandra, for tests and benchmarks: docs/stores/cassandra.md has the command. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dure</groupId>

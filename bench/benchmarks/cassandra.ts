@@ -21,7 +21,7 @@ const calls = {
 export async function cassandra(settings: Settings): Promise<Report> {
   const jars = findCassandra()
   if (jars === undefined)
-    throw new CannotRun('Cassandra was not found: docs/engines/cassandra.md says how to set CASSANDRA_HOME')
+    throw new CannotRun('Cassandra was not found: docs/stores/cassandra.md says how to set CASSANDRA_HOME')
   await using cleanup = new AsyncDisposableStack()
   const theirs = cleanup.use(
     await CassandraCluster.start({ jars, directory: join(settings.directory, 'cassandra') }),

@@ -55,7 +55,7 @@ export default defineConfig({
     logo: { src: '/logo.svg', alt: '' },
     nav: [
       { text: 'Get started', link: linkTo(sections[0]!.entries[0]!.path!) },
-      { text: 'API', link: '/api' },
+      { text: 'API', link: '/reference/api' },
       { text: 'All pages', link: '/README' },
       { text: 'Examples', link: linkTo('../examples') },
       { text: `v${version}`, link: linkTo('../CHANGELOG.md') },
@@ -77,7 +77,7 @@ export default defineConfig({
             // VitePress sends this function to the browser as text.
             boostDocument: (id) => {
               const isAside =
-                /^\/(#|README|decisions|benchmarks|mutants|proof|verify|maelstrom|famous|reference\/cli)/.test(
+                /^\/(#|README|internals|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli))/.test(
                   id,
                 )
               return isAside ? 0.4 : id.startsWith('/reference/') ? 0.7 : 1

@@ -1,5 +1,5 @@
 # A five-node cluster on one machine, for experiments. It has no encryption or authentication, so its ports are published on loopback only.
-# This file was validated with `docker compose config`, but it has not been run in Docker. See docs/labs/raft.md.
+# This file was validated with `docker compose config`, but it has not been run in Docker. See docs/learn/labs/raft.md.
 #
 #   npm pack --pack-destination examples/deploy
 #   cd examples/deploy

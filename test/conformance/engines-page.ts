@@ -9,7 +9,7 @@ export interface EngineRun {
   readonly results: readonly CaseResult[]
 }
 
-/** `docs/engines.md`: the guarantees and results of each engine. It has no timings, so it changes only when results do. */
+/** `docs/reference/conformance.md`: the guarantees and results of each engine. It has no timings, so it changes only when results do. */
 export function renderEnginesPage(runs: readonly EngineRun[]): string {
   return `${[
     '# Engine conformance',
@@ -30,7 +30,7 @@ export function renderEnginesPage(runs: readonly EngineRun[]): string {
       runs.map((run) => [run.engine, run.description, summary(run.results)]),
     ),
     '',
-    'The [etcd page](engines/etcd.md#tested-versions) lists the other tested versions, and how to test yours.',
+    'The [etcd page](../stores/etcd.md#tested-versions) lists the other tested versions, and how to test yours.',
     '',
     '## Guarantees',
     '',

@@ -1,4 +1,4 @@
-// `node bin/run.js test/conformance/write-engines-page.ts [--only remote]` writes docs/engines.md. With --only, it only
+// `node bin/run.js test/conformance/write-engines-page.ts [--only remote]` writes docs/reference/conformance.md. With --only, it only
 // prints the results.
 import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -12,7 +12,7 @@ import { referenceGround } from './grounds/reference-ground.ts'
 import { remoteGround } from './grounds/remote-ground.ts'
 import { simulatedGround } from './grounds/simulated-ground.ts'
 
-const page = fileURLToPath(new URL('../../docs/engines.md', import.meta.url))
+const page = fileURLToPath(new URL('../../docs/reference/conformance.md', import.meta.url))
 const etcdProgram = etcdPrograms[0]
 
 const grounds: Readonly<Record<string, () => Promise<Ground>>> = {

@@ -106,7 +106,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     expect(await machines.type(['certificates', 'create', ...hosts, '--out', certificates])).toMatchObject({
       code: 0,
     })
-    const manual = readFileSync(join(root, 'docs/security.md'), 'utf8')
+    const manual = readFileSync(join(root, 'docs/operating/security.md'), 'utf8')
     const example = JSON.parse(/```json([^`]+)/.exec(manual)![1]!)
     await Promise.all(
       NODES.map(async (node) => {

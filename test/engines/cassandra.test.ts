@@ -16,7 +16,7 @@ const jars = findCassandra()
 hasPrerequisite({
   name: 'Cassandra',
   isPresent: jars !== undefined,
-  remedy: 'set CASSANDRA_HOME as docs/engines/cassandra.md describes',
+  remedy: 'set CASSANDRA_HOME as docs/stores/cassandra.md describes',
 })
 const call = { timeoutMs: 60_000 }
 const eventual = { consistency: 'eventual' } as const

@@ -8,7 +8,7 @@ import { checkObservedHistory } from '../../src/proof/conformance/check-observed
 import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from './etcd-cluster.ts'
 import { TcpDoor } from './tcp-door.ts'
 
-/** Runs on each server version, and in more layouts than docs/engines.md lists. */
+/** Runs on each server version, and in more layouts than docs/reference/conformance.md lists. */
 describe.runIf(requireEtcd())('the conformance cases on a real etcd', () => {
   describe.each(etcdPrograms.map((program) => [basename(program), program] as const))('%s', (_, program) => {
     describe.each([

@@ -131,7 +131,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
   })
 
   test('the statements of the guide work for a role with the two grants, and a rollback adds nothing', async () => {
-    const guide = readFileSync(new URL('../../docs/engines/postgres.md', import.meta.url), 'utf8')
+    const guide = readFileSync(new URL('../../docs/stores/postgres.md', import.meta.url), 'utf8')
     const section = guide.slice(guide.indexOf('## Adding a job from SQL'))
     const [calls, trigger, grants] = [...section.matchAll(/```sql\n(.*?)```/gs)].map((found) => found[1]!)
     const owner = await connect()

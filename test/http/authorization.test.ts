@@ -23,7 +23,7 @@ import { type ExampleRequest, exampleRequest } from './example-requests.ts'
 
 const routes = apiRoutes.map((route, index) => [route.operationId, route, `demo-${index}`] as const)
 
-/** The table in docs/security.md. The first match applies. */
+/** The table in docs/operating/security.md. The first match applies. */
 const documentedRoles: readonly (readonly [RegExp, string])[] = [
   [/^view /, 'viewer'],
   [/^read GET \/v1\/schedules$/, 'reader:+queue/*'],
@@ -40,7 +40,8 @@ const documentedRoles: readonly (readonly [RegExp, string])[] = [
 
 function roleFor({ access, method, path, operationId }: Route): string {
   const role = documentedRoles.find(([pattern]) => pattern.test(`${access} ${method} ${path}`))?.[1]
-  if (role === undefined) throw new Error(`${operationId} needs a role here and in docs/security.md`)
+  if (role === undefined)
+    throw new Error(`${operationId} needs a role here and in docs/operating/security.md`)
   return role
 }
 

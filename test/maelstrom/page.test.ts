@@ -7,9 +7,9 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 const directory = mkdtempSync(join(tmpdir(), 'dure-maelstrom-page-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-/** The programs of docs/maelstrom.md, as a reader would paste them. */
+/** The programs of docs/testing/maelstrom.md, as a reader would paste them. */
 const [kv, proxy] = Array.from(
-  readFileSync('docs/maelstrom.md', 'utf8').matchAll(/^```js\n(.*?)^```$/gms),
+  readFileSync('docs/testing/maelstrom.md', 'utf8').matchAll(/^```js\n(.*?)^```$/gms),
   ([, code]) => code!,
 )
 
@@ -40,7 +40,7 @@ const run = async (bin: string, ...options: readonly string[]) => {
   return [code, stdout.split('\n', 1)[0]]
 }
 
-describe.concurrent('what docs/maelstrom.md says of its programs', () => {
+describe.concurrent('what docs/testing/maelstrom.md says of its programs', () => {
   test('one node is linearizable', async () => {
     expect(await run(program('one.mjs', kv!), '--node-count', '1', '--concurrency', '4n')).toEqual([
       0,

@@ -30,19 +30,19 @@ const reference = (await Promise.all(listPages('docs/reference').map(readProgram
 /** Guides whose code is one program. */
 const guides = await Promise.all(
   [
-    'docs/admin-app.md',
-    'docs/indexes.md',
-    'docs/placement.md',
-    'docs/time.md',
-    'docs/crdt.md',
-    'docs/sagas.md',
-    'docs/reservations.md',
-    'docs/services.md',
-    'docs/traces.md',
-    'docs/event-sourcing.md',
-    'docs/databases.md',
-    'docs/two-databases.md',
-    'docs/shards.md',
+    'docs/operating/admin-app.md',
+    'docs/guides/indexes.md',
+    'docs/learn/placement.md',
+    'docs/learn/time.md',
+    'docs/learn/crdt.md',
+    'docs/guides/sagas.md',
+    'docs/guides/reservations.md',
+    'docs/guides/services.md',
+    'docs/operating/traces.md',
+    'docs/guides/event-sourcing.md',
+    'docs/guides/databases.md',
+    'docs/guides/two-databases.md',
+    'docs/guides/shards.md',
   ].map(readProgram),
 )
 const programs = [...reference, ...guides]

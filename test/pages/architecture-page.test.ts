@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { readPage } from './page.ts'
 
 const root = join(import.meta.dirname, '../..')
-const page = await readPage('docs/architecture.md')
+const page = await readPage('docs/internals/architecture.md')
 
 test('every path that the architecture page names exists', () => {
   const paths = page.match(/(?<=`)[\w-]+\/[\w./-]*(?=`)/g) ?? []

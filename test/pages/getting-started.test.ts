@@ -10,7 +10,7 @@ import { codeBlocks, readPage } from './page.ts'
 const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
 
 test('the programs of the quick start print what the page shows', async () => {
-  const page = await readPage('docs/getting-started.md')
+  const page = await readPage('docs/start/getting-started.md')
   const programs = codeBlocks(page).filter(({ language }) => language === 'js')
   const names = [...page.matchAll(/Save this as `(.+?)`/g)].map(([, name]) => name!)
   await using cleanup = new AsyncDisposableStack()

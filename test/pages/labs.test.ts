@@ -10,7 +10,10 @@ import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { codeBlocks, listPages, readPage } from './page.ts'
 
 const root = join(import.meta.dirname, '../..')
-const pages = [...listPages('docs/labs').filter((path) => !path.endsWith('.ko.md')), 'docs/concepts.md']
+const pages = [
+  ...listPages('docs/learn/labs').filter((path) => !path.endsWith('.ko.md')),
+  'docs/learn/concepts.md',
+]
 // Describing a command uses nothing else of the context.
 const context = { shell: { stdout: {} }, styles: { stderr: (_: unknown, text: string) => text } }
 const program = await createProgram(context as unknown as CommandContext, '0.0.0', [])
@@ -59,8 +62,13 @@ describe.for(pages)('%s', (path) => {
 })
 
 test('the read repair program prints what its lab shows', { timeout: 60_000 }, async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [join(root, 'docs/labs/read-repair.ts')])
-  expect(codeBlocks(await readPage('docs/labs/quorum.md'))).toContainEqual({ language: 'text', code: stdout })
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    join(root, 'docs/learn/labs/read-repair.ts'),
+  ])
+  expect(codeBlocks(await readPage('docs/learn/labs/quorum.md'))).toContainEqual({
+    language: 'text',
+    code: stdout,
+  })
 })
 
 test('the Compose file gives each of five nodes valid options', async () => {

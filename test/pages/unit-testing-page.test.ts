@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { codeBlocks, readPage, runProgram } from './page.ts'
 
-const guide = codeBlocks(await readPage('docs/unit-testing.md'))
+const guide = codeBlocks(await readPage('docs/testing/unit-testing.md'))
 const readme = codeBlocks(await readPage('README.md'))
 const inGuide = (language: string): string =>
   guide.flatMap((block) => (block.language === language ? [block.code] : [])).join('\n')

@@ -5,7 +5,7 @@ import { finishedTest } from '../../src/proof/runs/testing/finished-test.ts'
 import { workloads } from '../../src/proof/workloads/catalogue.ts'
 import { withRuns } from './runs-table.ts'
 
-const page = readFileSync(new URL('../../docs/proof.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/internals/proof.md', import.meta.url), 'utf8')
 
 test('the page on proof tells of every workload and every kind of fault', () => {
   for (const { name } of workloads) expect(page, name).toContain(`| \`${name}\` |`)

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util'
 import { type Run, withRuns } from './runs-table.ts'
 
 /**
- * Regenerates the table of runs in `docs/proof.md` from the output of `dure test --json`. `--keep` retains the existing
+ * Regenerates the table of runs in `docs/internals/proof.md` from the output of `dure test --json`. `--keep` retains the existing
  * runs.
  *
  * ```
@@ -11,7 +11,7 @@ import { type Run, withRuns } from './runs-table.ts'
  * node test/proof/write-runs.ts runs.jsonl
  * ```
  */
-const PAGE = new URL('../../docs/proof.md', import.meta.url)
+const PAGE = new URL('../../docs/internals/proof.md', import.meta.url)
 const { values, positionals: files } = parseArgs({
   options: { keep: { type: 'boolean' } },
   allowPositionals: true,

@@ -41,7 +41,7 @@ export class Project implements AsyncDisposable {
   readonly #cleanup = new AsyncDisposableStack()
 
   static async create(guide: string): Promise<Project> {
-    const page = await readPage(`docs/frameworks/${guide}.md`)
+    const page = await readPage(`docs/guides/frameworks/${guide}.md`)
     return new Project(await mkdtemp(join(tmpdir(), 'dure-stack-')), page)
   }
 

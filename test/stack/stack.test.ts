@@ -18,8 +18,8 @@ const versionsOf = (name: string): string[] => [
 ]
 
 test('the installation page lists exactly the versions that are tested', async () => {
-  const page = await readPage('docs/install.md')
-  const rows = [...page.matchAll(/^\| \[(.+?)\]\(frameworks\/.+?\) \| (.+?) \|/gm)]
+  const page = await readPage('docs/start/install.md')
+  const rows = [...page.matchAll(/^\| \[(.+?)\]\(\.\.\/guides\/frameworks\/.+?\) \| (.+?) \|/gm)]
   expect(Object.fromEntries(rows.map(([, name, versions]) => [name, versions]))).toEqual(
     Object.fromEntries(stacks.map(({ name }) => [name, versionsOf(name).join(', ')])),
   )

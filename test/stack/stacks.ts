@@ -10,12 +10,12 @@ import {
 } from './scenarios.ts'
 
 export interface Stack {
-  /** As in the table of docs/install.md. */
+  /** As in the table of docs/start/install.md. */
   readonly name: string
   readonly version: string
   /** Distinguishes several scenarios of one version. */
   readonly variant?: string
-  /** A page in docs/frameworks, without its extension. */
+  /** A page in docs/guides/frameworks, without its extension. */
   readonly guide: string
   /** Installed beside Dure and pg. Versions are exact, so that a release elsewhere does not change what is tested. */
   readonly packages: readonly string[]

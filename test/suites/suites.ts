@@ -181,7 +181,7 @@ const kafkaCluster: Suite = {
   env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
 }
 
-/** Every framework, bundler and runtime that docs/install.md lists. The `installation` suite runs the quick ones. */
+/** Every framework, bundler and runtime that docs/start/install.md lists. The `installation` suite runs the quick ones. */
 const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACKS: 'all' } }
 
 /** Import and export of a million rows with a small heap. */

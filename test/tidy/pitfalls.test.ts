@@ -19,7 +19,7 @@ interface Row {
   readonly mutants: string
 }
 
-const rows: readonly Row[] = readFileSync(join(root, 'docs/pitfalls.md'), 'utf8')
+const rows: readonly Row[] = readFileSync(join(root, 'docs/learn/pitfalls.md'), 'utf8')
   .split('\n')
   .flatMap((line) => {
     const [, number, , tests, mutants] = line.split('|').map((cell) => cell.trim())

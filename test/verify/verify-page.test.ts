@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { checkNames } from '../../src/entries/verify.ts'
 
-const page = join(import.meta.dirname, '../../docs/verify.md')
+const page = join(import.meta.dirname, '../../docs/testing/verify.md')
 /** Matches a history with its file name, followed by the output of the command for it. */
 const example = /```\w+ (\S+)\n([\s\S]*?)```\n\n```\n\$ npx dure (check [^\n]*)\n[\s\S]*?```/g
 

@@ -23,8 +23,8 @@ test('a promise that was broken, and a next stronger one that was kept, stand ou
   expect(page).toContain('`--copy primary --acknowledge 1` | convergence: **no counterexample was found**;')
 })
 
-test('docs/guarantees.md has the kinds, workloads and promises of today', async () => {
-  const page = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
+test('docs/stores/guarantees.md has the kinds, workloads and promises of today', async () => {
+  const page = readFileSync(new URL('../../../docs/stores/guarantees.md', import.meta.url), 'utf8')
   const promised = await pageWhere(({ kind, level }) => (kind.holds.includes(level) ? 'kept' : 'refused'))
   const withoutFindings = (text: string) => text.replaceAll(/(✗|\?|`\S+` in seed \d+)(?= \||;)/g, 'refused')
   expect(withoutFindings(page)).toBe(promised)

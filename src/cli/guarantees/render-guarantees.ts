@@ -4,7 +4,7 @@ import { type LevelName, levelNames, levels } from '../../proof/guarantees/level
 import { FAULT_PHASE_MS } from '../../proof/guarantees/run-trial.ts'
 import { counted } from '../../proof/verify/checks/anomaly-list.ts'
 
-/** Renders the simulation results as the Markdown of `docs/guarantees.md`. */
+/** Renders the simulation results as the Markdown of `docs/stores/guarantees.md`. */
 export function renderGuarantees(cells: readonly Cell[], seeds: number): string {
   const cellOf = ({ name }: KeyspaceKind, level: LevelName): Cell =>
     cells.find((cell) => cell.kind === name && cell.level === level)!
@@ -46,7 +46,7 @@ ${columns}
 ${rows}
 
 Carts and additions use \`update\` on a set or a counter, and \`ifVersion\` elsewhere; carts with siblings use \`replaces\`. Blocks such as topics, jobs and sagas choose their own
-keyspaces, so [their workloads](proof.md) have no row.
+keyspaces, so [their workloads](../internals/proof.md) have no row.
 
 ## The method
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-const page = join(import.meta.dirname, '../../../docs/consensus.md')
+const page = join(import.meta.dirname, '../../../docs/learn/consensus.md')
 const example = /```text\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
 /**
  * Whether to skip a slow example. `dure compare` runs a hundred seeds per protocol, so it is tested only if

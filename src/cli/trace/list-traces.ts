@@ -36,7 +36,8 @@ export async function listTraces(context: CommandContext, options: ListOptions):
     return
   }
   if (traces.length === 0) {
-    const advice = 'set OTEL_EXPORTER_OTLP_ENDPOINT to the HTTP address of a node, see docs/traces.md'
+    const advice =
+      'set OTEL_EXPORTER_OTLP_ENDPOINT to the HTTP address of a node, see docs/operating/traces.md'
     return say(context, errors ? 'no trace has an error' : `no program has sent traces: ${advice}`)
   }
   const titles = ['TRACE', ...(errors ? ['TIMES', 'FIRST'] : []), 'AGO', 'TOOK']

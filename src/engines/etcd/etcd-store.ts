@@ -76,7 +76,7 @@ const systemRuntime: ClaimRuntime = {
 }
 
 /**
- * The guarantees with etcd's default settings. docs/engines/etcd.md lists the settings and versions that
+ * The guarantees with etcd's default settings. docs/stores/etcd.md lists the settings and versions that
  * weaken them.
  */
 export const etcdGuarantees: Guarantees = {

@@ -13,7 +13,7 @@ import { checkOptions, type PostgresOptions, type PostgresPoolOptions } from './
  * To share the application's connections, pass its `pg.Pool` instead: `postgres({ pool })`.
  *
  * Guarantee: strong reads, totally ordered commits, idempotent retries, watches and leases. A write is as durable as the
- * server's `synchronous_commit` makes it: see `docs/engines/postgres.md`.
+ * server's `synchronous_commit` makes it: see `docs/stores/postgres.md`.
  *
  * Errors: `invalid` for invalid options, wrong passwords and missing privileges. This function does not connect, so an
  * unreachable server fails the first call, as `unavailable` or `timeout`.

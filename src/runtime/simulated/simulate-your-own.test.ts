@@ -5,7 +5,7 @@ import { countThroughFaults } from '../../../examples/simulate-your-own/scenario
 import { SimulationError } from './simulation-error.ts'
 
 const root = join(import.meta.dirname, '../../..')
-const page = readFileSync(join(root, 'docs/simulate-your-own.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/testing/simulate-your-own.md'), 'utf8')
 
 async function failureOf(run: Promise<unknown>): Promise<SimulationError> {
   const error = await run.then(

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { errorOf, protocolErrors } from './error-code.ts'
 
 test('the page has the table of the codes as they are', () => {
-  const page = readFileSync('docs/maelstrom.md', 'utf8')
+  const page = readFileSync('docs/testing/maelstrom.md', 'utf8')
   const rows = protocolErrors.map(
     ({ code, name, isDefinite, meaning }) =>
       `| ${code} | \`${name}\` | ${isDefinite ? 'Yes' : 'No'} | ${meaning} |`,
