@@ -24,6 +24,7 @@ import { absent, type Version, versionFromNumber } from '../version.ts'
 import type { Change } from '../watch.ts'
 import { ManualClock, type ModelClock } from './manual-clock.ts'
 import { copyOf, sameRequest } from './same-request.ts'
+import { firstIndex, SortedList } from './sorted-list.ts'
 
 /** A row with its expiry time or lease, if it has one. */
 interface Row extends StoredRow {
@@ -45,7 +46,7 @@ export interface ChangePosition {
 }
 
 /**
- * The executable specification of a key-value store, which `testDure` also runs on. It keeps a sorted array of
+ * The executable specification of a key-value store, which `testDure` also runs on. It keeps a sorted list of
  * rows and an array of all changes, and applies each call in one synchronous step. Several `ReferenceStore`s can share
  * one model; they validate the arguments.
  *
@@ -53,8 +54,14 @@ export interface ChangePosition {
  */
 export class ReferenceModel {
   readonly clock: ModelClock
-  /** Sorted by key. Rows are replaced and never mutated. */
-  readonly #rows: Row[] = []
+  /** The number of rows and changes that scans have examined. Tests check that it grows linearly with the load. */
+  examined = 0
+  /** Rows are replaced and never mutated. */
+  readonly #rows = new SortedList<Row>(byKey)
+  readonly #rowsByExpiry = new SortedList<Row>(
+    (left, right) => left.dueMs! - right.dueMs! || byKey(left, right),
+  )
+  readonly #rowsByLease = new Map<string, SortedList<Row>>()
   readonly #leases = new Map<string, ModelLease>()
   readonly #answers = new Map<
     string,
@@ -84,13 +91,16 @@ export class ReferenceModel {
     return { exists: true, value: row.value.slice(), version: row.version }
   }
 
-  /** Returns copies of up to `limit` rows of the range, in ascending key order, or descending if `reverse` is set. */
-  rows(range: KeyRange, { limit, reverse }: Pick<RangeOptions, 'limit' | 'reverse'> = {}): StoredRow[] {
+  /**
+   * Iterates over copies of up to `limit` rows of the range, as they are at the call. The order is ascending by key, or
+   * descending if `reverse` is set.
+   */
+  rows(
+    range: KeyRange,
+    { limit, reverse }: Pick<RangeOptions, 'limit' | 'reverse'> = {},
+  ): Iterable<StoredRow> {
     this.#expireDue()
-    const inside = this.#inside(range)
-    return (reverse ? inside.reverse() : inside)
-      .slice(0, limit)
-      .map(({ key, value, version }) => ({ key: key.slice(), value: value.slice(), version }))
+    return this.#copies(this.#inside(range, reverse), limit)
   }
 
   commit(transaction: Transaction): CommitResult {
@@ -122,6 +132,7 @@ export class ReferenceModel {
       const rows: ClaimedRow[] = []
       for (const source of sources) {
         for (const row of this.#inside(rangeOfSource(source))) {
+          this.examined++
           if (!isClaimable(row, source, request)) continue
           if (rows.length === limit || sizeBytes >= limits.claimBytesMax) return { rows, mayHaveMore: true }
           rows.push({ key: row.key.slice(), value: row.value.slice() })
@@ -139,6 +150,7 @@ export class ReferenceModel {
     const token = ++this.#grants
     const lease = { id: `${token}`, token: token as FencingToken, ttlMs, dueMs: this.clock.nowMs() + ttlMs }
     this.#leases.set(lease.id, lease)
+    this.#rowsByLease.set(lease.id, new SortedList<Row>(byKey))
     this.#expireBy(lease.dueMs)
     return lease
   }
@@ -186,8 +198,14 @@ export class ReferenceModel {
       )
     }
     const changes = this.#changes
-    for (let at = firstIndex(changes, ({ position }) => isAfter(position, after)); at < changes.length; at++)
+    for (
+      let at = firstIndex(changes, ({ position }) => isAfter(position, after));
+      at < changes.length;
+      at++
+    ) {
+      this.examined++
       if (isInside(changes[at]!.key, range)) return changes[at]
+    }
     return undefined
   }
 
@@ -243,7 +261,7 @@ export class ReferenceModel {
   }
 
   #isUnchanged({ from, to, rows }: RangeComparison): boolean {
-    const present = this.#inside({ from, to })
+    const present = [...this.#copies(this.#inside({ from, to }), rows.length + 1)]
     return (
       present.length === rows.length &&
       present.every(({ key, version }) =>
@@ -275,26 +293,30 @@ export class ReferenceModel {
     let ordinal = 0
     for (const operation of operations) {
       const { kind } = operation
-      const at = this.#indexOf(operation.key)
-      const replaced = this.#find(operation.key) === undefined ? 0 : 1
-      if (kind === 'delete' && replaced === 0) continue
+      const replaced = this.#find(operation.key)
+      if (replaced !== undefined) for (const list of this.#listsOf(replaced)) list.delete(replaced)
+      else if (kind === 'delete') continue
       const key = operation.key.slice()
       // The position immediately after this change: `commit - 1` complete commits, plus `ordinal` changes of this one.
       const position = { commit: commit - 1, ordinal: ++ordinal }
       const cursor = this.cursor(position)
       if (kind === 'put') {
         const value = operation.value.slice()
-        const expiry = this.#expiryOf(operation)
-        this.#rows.splice(at, replaced, { key, value, version, ...expiry })
-        if (expiry.dueMs !== undefined) this.#expireBy(expiry.dueMs)
+        const row = { key, value, version, ...this.#expiryOf(operation) }
+        for (const list of this.#listsOf(row)) list.add(row)
+        if (row.dueMs !== undefined) this.#expireBy(row.dueMs)
         this.#changes.push({ kind, key, value, version, cursor, position })
       } else {
-        this.#rows.splice(at, 1)
         this.#changes.push({ kind, key, version, cursor, position })
       }
     }
     this.#notifyListeners()
     return version
+  }
+
+  #listsOf({ dueMs, lease }: Row): SortedList<Row>[] {
+    if (dueMs !== undefined) return [this.#rows, this.#rowsByExpiry]
+    return lease === undefined ? [this.#rows] : [this.#rows, this.#rowsByLease.get(lease)!]
   }
 
   #expiryOf({ ttlMs, lease }: Expiry): { dueMs?: number; lease?: string } {
@@ -304,20 +326,26 @@ export class ReferenceModel {
 
   #endLease(id: string): void {
     if (!this.#leases.delete(id)) return
-    const rows = this.#rows.filter(({ lease }) => lease === id)
+    const rows = [
+      ...this.#rowsByLease.get(id)!.between(
+        () => true,
+        () => false,
+      ),
+    ]
     if (rows.length > 0) this.#change(rows.map(({ key }) => ({ kind: 'delete', key })))
+    this.#rowsByLease.delete(id)
   }
 
   /** Expires every lease and row that is due, earliest first. */
   #expireDue(): void {
     if (this.#nextDueMs > this.clock.nowMs()) return
-    for (const first of this.#expiring()) {
-      if (first.dueMs > this.clock.nowMs()) break
+    let first = this.#nextToExpire()
+    for (; first !== undefined && first.dueMs! <= this.clock.nowMs(); first = this.#nextToExpire()) {
       if ('id' in first) this.#endLease(first.id)
       else this.#change([{ kind: 'delete', key: first.key }])
     }
     this.#nextDueMs = Number.POSITIVE_INFINITY
-    this.#expireBy(this.#expiring()[0]?.dueMs ?? Number.POSITIVE_INFINITY)
+    this.#expireBy(first?.dueMs ?? Number.POSITIVE_INFINITY)
   }
 
   /** Schedules an expiry check at `dueMs`, unless an earlier check is already scheduled. */
@@ -333,9 +361,13 @@ export class ReferenceModel {
     })
   }
 
-  #expiring(): ((ModelLease | Row) & { readonly dueMs: number })[] {
-    const rows = this.#rows.filter((row): row is Row & { dueMs: number } => row.dueMs !== undefined)
-    return [...this.#leases.values(), ...rows].sort((left, right) => left.dueMs - right.dueMs)
+  /** A lease expires before a row that is due at the same time. There are few leases, so they need no index. */
+  #nextToExpire(): ModelLease | Row | undefined {
+    let next: ModelLease | undefined
+    for (const lease of this.#leases.values())
+      if (next === undefined || lease.dueMs < next.dueMs) next = lease
+    const row = this.#rowsByExpiry.first()
+    return row !== undefined && (next === undefined || row.dueMs! < next.dueMs) ? row : next
   }
 
   #notifyListeners(): void {
@@ -343,30 +375,29 @@ export class ReferenceModel {
   }
 
   #find(key: Uint8Array): Row | undefined {
-    const row = this.#rows[this.#indexOf(key)]
+    const row = this.#rows.first((each) => compareBytes(each.key, key) >= 0)
     return row !== undefined && equalBytes(row.key, key) ? row : undefined
   }
 
-  /** The index of the first row at or after the key. */
-  #indexOf(key: Uint8Array): number {
-    return firstIndex(this.#rows, (row) => compareBytes(row.key, key) >= 0)
+  #inside({ from, to }: KeyRange, reverse?: boolean): Iterable<Row> {
+    return this.#rows.between(
+      ({ key }) => compareBytes(key, from) >= 0,
+      ({ key }) => to !== undefined && compareBytes(key, to) >= 0,
+      reverse,
+    )
   }
 
-  #inside({ from, to }: KeyRange): Row[] {
-    return this.#rows.slice(this.#indexOf(from), to === undefined ? undefined : this.#indexOf(to))
+  *#copies(rows: Iterable<Row>, limit: number | undefined): Generator<StoredRow> {
+    let count = 0
+    for (const { key, value, version } of rows) {
+      if (count++ === limit) return
+      this.examined++
+      yield { key: key.slice(), value: value.slice(), version }
+    }
   }
 }
 
-/** Binary search: `holds` is false for the items before the returned index, and true from there on. */
-function firstIndex<Item>(items: readonly Item[], holds: (item: Item) => boolean): number {
-  let [low, high] = [0, items.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (holds(items[middle]!)) high = middle
-    else low = middle + 1
-  }
-  return low
-}
+const byKey = (left: Row, right: Row): number => compareBytes(left.key, right.key)
 
 const isInside = (key: Uint8Array, { from, to }: KeyRange): boolean =>
   compareBytes(key, from) >= 0 && (to === undefined || compareBytes(key, to) < 0)

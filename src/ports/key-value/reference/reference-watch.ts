@@ -35,13 +35,16 @@ export class ReferenceWatch implements Watch {
     try {
       // Ignore a rejection of `ready` here. The same error has ended the watch, and the loop below throws it.
       await this.ready.catch(() => undefined)
+      // This runs ahead of `#position`, so that changes outside the range are examined only once.
+      let examinedTo = this.#position!
       for (;;) {
         if (this.#end !== undefined) {
           if (this.#end.error !== undefined) throw this.#end.error
           return
         }
-        const next = this.#model.next(this.#range, this.#position!)
+        const next = this.#model.next(this.#range, examinedTo)
         if (next === undefined) {
+          examinedTo = this.#model.position()
           await new Promise<void>((resolve) => {
             this.#wake = resolve
           })
@@ -49,6 +52,7 @@ export class ReferenceWatch implements Watch {
         }
         const { position, ...change } = next
         this.#position = position
+        examinedTo = position
         yield {
           ...change,
           key: change.key.slice(),
