@@ -1,9 +1,11 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { BlockContext } from './block-context.ts'
+import { type BlockContext, pause } from './block-context.ts'
 import { logOf } from './monitor.ts'
 
 /** A handler that is still running this long after its abort signal fired is logged as ignoring the signal. */
 const IGNORED_SIGNAL_MS = 5_000
+/** How long an interrupted handler that has not returned keeps its concurrency slots, by default. */
+export const DEFAULT_GRACE_MS = 30_000
 
 /**
  * One call of a handler, which can be interrupted by a timeout, a cancellation or a shutdown. JavaScript cannot stop a
@@ -19,6 +21,7 @@ export class HandlerRun {
   #reject: ((reason: unknown) => void) | undefined
   #timer: { cancel(): void } | undefined
   #hasEnded = false
+  #onEnd: (() => void) | undefined
   readonly #onClaimLost = (): void => this.#controller?.abort(this.#claimSignal.reason)
 
   /**
@@ -84,8 +87,24 @@ export class HandlerRun {
     this.#controller?.abort(reason)
   }
 
+  /** Whether the handler was called and has not returned. This can be true after an interruption has settled `run`. */
+  get isRunning(): boolean {
+    return this.#reject !== undefined && !this.#hasEnded
+  }
+
+  /** Resolves when the handler has returned, the claim is lost, or `graceMs` has passed. Call it at most once. */
+  async stopped(graceMs = DEFAULT_GRACE_MS): Promise<void> {
+    if (!this.isRunning || this.#claimSignal.aborted) return
+    const ended = new AbortController()
+    this.#onEnd = () => ended.abort()
+    this.#claimSignal.addEventListener('abort', this.#onEnd)
+    await pause(this.#context.runtime, graceMs, ended.signal)
+    this.#claimSignal.removeEventListener('abort', this.#onEnd)
+  }
+
   #end<Value>(value: Value): Value {
     this.#hasEnded = true
+    this.#onEnd?.()
     this.#timer?.cancel()
     if (this.#controller !== undefined) this.#claimSignal.removeEventListener('abort', this.#onClaimLost)
     return value
@@ -96,7 +115,7 @@ export class HandlerRun {
     const where = this.#where
     logOf(this.#context).warn(
       { event: 'handler-overrun', where },
-      `${where}: a handler is still running ${IGNORED_SIGNAL_MS / 1_000} s after its timeout or cancellation, and no longer counts towards concurrency: pass its signal to the calls that it awaits`,
+      `${where}: a handler is still running ${IGNORED_SIGNAL_MS / 1_000} s after its timeout or cancellation, and will overlap with other work once its grace period ends: pass its signal to the calls that it awaits`,
     )
   }
 }
