@@ -202,9 +202,9 @@ export class Dure implements AsyncDisposable {
    * }, { waitMs: 30_000 })
    * ```
    *
-   * Guarantee: waiters acquire the lock in arrival order. If the holder is paused or cut off by a network partition, the lock may pass to
-   * another process before the holder notices. Its writes with `{ holding: lock }` are then rejected, but its other effects may overlap with
-   * those of the next holder. Use `lock.token` as a fencing token for them.
+   * Guarantee: callers in one process acquire the lock in arrival order, and processes take turns. If the holder is paused or cut off by a
+   * network partition, the lock may pass to another process before the holder notices. Its writes with `{ holding: lock }` are then rejected,
+   * but its other effects may overlap with those of the next holder. Use `lock.token` as a fencing token for them.
    *
    * Errors: `not-acquired` when the lock was not free within `waitMs`; `timeout` when the store did not respond; `lease-lost` when the lock
    * was lost while the function ran; `deadlock` when nested locks wait for each other in a cycle; whatever the function throws.

@@ -128,8 +128,8 @@ describe('the packed package', { timeout: 300_000 }, () => {
     })
   })
 
-  test('takes a reader of docs/testing/prove-your-own.md from nothing to a verdict, with the code of that page', async () => {
-    const page = await readFile(join(root, 'docs/testing/prove-your-own.md'), 'utf8')
+  test('takes a reader of docs/testing/fault-injection.md from nothing to a verdict, with the code of that page', async () => {
+    const page = await readFile(join(root, 'docs/testing/fault-injection.md'), 'utf8')
     const blocks = [...page.matchAll(/```ts\n(\/\/ ([\w.]+\.ts)[\s\S]*?)```/g)].map(([, code, name]) => ({
       code,
       name,
@@ -391,7 +391,7 @@ const staleRead = [
   '{:process 1, :type :ok, :f :read, :value 1}',
 ].join('\n')
 
-/** The example from `docs/testing/clusters.md`. */
+/** The example from `docs/testing/fault-injection.md`. */
 const suite = `
 import { expect, test } from 'vitest'
 import { testCluster } from 'dure/testing'

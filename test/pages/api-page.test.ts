@@ -30,7 +30,7 @@ const reference = (await Promise.all(listPages('docs/reference').map(readProgram
 /** Guides whose code is one program. */
 const guides = await Promise.all(
   [
-    'docs/operating/admin-app.md',
+    'docs/operating/dashboard.md',
     'docs/guides/indexes.md',
     'docs/learn/placement.md',
     'docs/learn/time.md',

@@ -27,5 +27,7 @@ test('docs/stores/guarantees.md has the kinds, workloads and promises of today',
   const page = readFileSync(new URL('../../../docs/stores/guarantees.md', import.meta.url), 'utf8')
   const promised = await pageWhere(({ kind, level }) => (kind.holds.includes(level) ? 'kept' : 'refused'))
   const withoutFindings = (text: string) => text.replaceAll(/(✗|\?|`\S+` in seed \d+)(?= \||;)/g, 'refused')
-  expect(withoutFindings(page)).toBe(promised)
+  // In the page, the headings are one level lower.
+  const section = page.slice(page.indexOf('## What each kind')).replaceAll(/^#/gm, '')
+  expect(withoutFindings(section)).toBe(promised)
 })

@@ -4,7 +4,7 @@ import { type LevelName, levelNames, levels } from '../../proof/guarantees/level
 import { FAULT_PHASE_MS } from '../../proof/guarantees/run-trial.ts'
 import { counted } from '../../proof/verify/checks/anomaly-list.ts'
 
-/** Renders the simulation results as the Markdown of `docs/stores/guarantees.md`. */
+/** Renders the simulation results as Markdown, which is also the last section of `docs/stores/guarantees.md`. */
 export function renderGuarantees(cells: readonly Cell[], seeds: number): string {
   const cellOf = ({ name }: KeyspaceKind, level: LevelName): Cell =>
     cells.find((cell) => cell.kind === name && cell.level === level)!
@@ -27,8 +27,8 @@ export function renderGuarantees(cells: readonly Cell[], seeds: number): string 
   )
   return `# What each kind of keyspace guarantees
 
-\`dure guarantees\` generates this page. It simulates every kind of keyspace with every key-value workload, under faults. Each kind must pass the checks of what it promises,
-and fail or refuse the next stronger one. See also [how to choose a kind](choosing.md).
+\`dure guarantees\` generates these tables. It simulates every kind of keyspace with every key-value workload, under faults. Each kind must pass the checks of what it promises,
+and fail or refuse the next stronger one.
 
 ${matrix}
 

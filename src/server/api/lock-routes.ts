@@ -59,7 +59,7 @@ export const lockRoutes: readonly Route[] = [
     tag,
     summary: 'Acquires a lock, and returns its fencing token.',
     description:
-      'This is the same lock as `dure.lock`, and waiters acquire it in order of arrival. Fails with `not-acquired` if it is not free within `wait_ms`.',
+      'This is the same lock as `dure.lock`. Requests to one server acquire it in arrival order, and servers take turns. Fails with `not-acquired` if it is not free within `wait_ms`.',
     access: 'write',
     params,
     body: z.strictObject({
