@@ -5,10 +5,10 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { finishShop } from '../promises/data/finish-shop.ts'
+import { finishWork } from '../promises/data/finish-work.ts'
 import { mixedWorkers } from '../promises/mixed-workers.ts'
 import { unpackDirectory } from '../promises/packed-directory.ts'
-import { openRelease } from '../promises/release/release.ts'
+import { openRelease, releasesWithBlocks } from '../promises/release/release.ts'
 import { rollingDeploy } from '../promises/rolling-deploy.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
@@ -23,7 +23,7 @@ begin
   update dure.client set at = at + shift;
 end $$`
 
-describe.runIf(requirePostgres())('release df238f8, on PostgreSQL', () => {
+describe.runIf(requirePostgres()).for(releasesWithBlocks)('release %s, on PostgreSQL', (commit) => {
   const server = new PostgresServer()
   let directory: string
   beforeAll(() => {
@@ -37,7 +37,7 @@ describe.runIf(requirePostgres())('release df238f8, on PostgreSQL', () => {
 
   test('the work in its dump is completed', async () => {
     unpackDirectory(
-      readFileSync(join(import.meta.dirname, '../promises/data/testdata/df238f8.br')),
+      readFileSync(join(import.meta.dirname, `../promises/data/testdata/${commit}.br`)),
       directory,
     )
     const client = new pg.Client(server.url)
@@ -50,18 +50,18 @@ describe.runIf(requirePostgres())('release df238f8, on PostgreSQL', () => {
       await client.end()
     }
     await using dure = await open({ engine: postgres({ url: server.url }) })
-    await finishShop(dure.store, { isSplit: false })
+    await finishWork(commit, dure.store, { isSplit: false })
   })
 
   test('its client and one of today share a queue, a consumer group and a saga', async () => {
-    const release = openRelease('df238f8')
+    const release = openRelease(commit)
     const options = { url: server.url, schema: 'rolling' }
     const engine = (await release.loadPostgres()).postgres(options)
     await using released = await (await release.load()).open({ engine })
     // The release creates the schema.
     await released.cursor()
     await using today = await open({ engine: postgres(options) })
-    await mixedWorkers(released, today)
+    await mixedWorkers(commit, released, today)
     await rollingDeploy(released, today)
   })
 })

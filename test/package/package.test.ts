@@ -291,7 +291,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('use.ts')
   })
 
-  test.for(['8c670ad', 'df238f8'])(
+  test.for(['8c670ad', 'df238f8', '3f3a729'])(
     'compiles and runs the programs written for release %s',
     async (commit) => {
       const programs = join(root, 'test/promises/programs', commit)

@@ -2,20 +2,23 @@ import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
 import { EMPTY, latch } from '../blocks/queue-suite.ts'
 import { eventually, waitMs } from './eventually.ts'
+import { mixedKeys } from './mixed-keys.ts'
+import type { Commit } from './release/release.ts'
 
 const JOBS = 200
 const CONCURRENCY = 5
 
-/** What a client of `df238f8` and one of today experience while both work on one queue and one saga. */
-export async function mixedWorkers(released: Dure, today: Dure): Promise<void> {
-  await shareBacklog(released, today)
-  await leaveKeyedJobs(released, today)
+/** What a client of a release and one of today experience while both work on one queue and one saga. */
+export async function mixedWorkers(commit: Commit, released: Dure, today: Dure): Promise<void> {
+  await shareBacklog(commit, released, today)
   await shareDeadLetters(released, today)
+  if (commit !== 'df238f8') return mixedKeys(released, today)
+  await leaveKeyedJobs(released, today)
   await sendToRunningSagas(released, today)
 }
 
-/** The two versions claim jobs differently. Without a fault, no handler may be called twice. */
-async function shareBacklog(...clients: readonly Dure[]): Promise<void> {
+/** Without a fault, no handler may be called twice. */
+async function shareBacklog(commit: Commit, ...clients: readonly Dure[]): Promise<void> {
   const queues = clients.map((dure) => dure.queue<number, number>('backlog'))
   const add = async (from: number, to: number) => {
     const numbers = Array.from({ length: to - from }, (_, i) => from + i)
@@ -35,12 +38,10 @@ async function shareBacklog(...clients: readonly Dure[]): Promise<void> {
   }
   for (const queue of queues) workers.use(await queue.work(handler, { concurrency: CONCURRENCY }))
   await eventually(() => handled.length).toEqual(2 * CONCURRENCY)
-  // Each version counts only the claims of its own kind as running.
-  expect(await queues[0]!.count()).toMatchObject({
-    running: CONCURRENCY,
-    waiting: JOBS / 2 - 2 * CONCURRENCY,
-  })
-  expect(await queues[1]!.count()).toMatchObject({ running: CONCURRENCY, waiting: JOBS / 2 - CONCURRENCY })
+  // `df238f8` claims jobs differently, and each version counts only the claims of its own kind as running.
+  const running = commit === 'df238f8' ? CONCURRENCY : 2 * CONCURRENCY
+  expect(await queues[0]!.count()).toMatchObject({ running, waiting: JOBS / 2 - 2 * CONCURRENCY })
+  expect(await queues[1]!.count()).toMatchObject({ running, waiting: JOBS / 2 - running })
   gate.open()
   jobs.push(...(await add(JOBS / 2, JOBS)))
   const results = await Promise.all(jobs.map((job) => job.result({ waitMs })))

@@ -7,20 +7,21 @@ import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { open } from '../../../src/entries/index.ts'
 import { unpackDirectory } from '../packed-directory.ts'
-import { finishShop } from './finish-shop.ts'
+import { releasesWithBlocks } from '../release/release.ts'
+import { finishWork } from './finish-work.ts'
 
 // Each test waits for the killed writer's lease to expire.
-describe.concurrent('work that df238f8 left unfinished is completed', () => {
+describe.concurrent.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
   let directory: string
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
-    unpackDirectory(readFileSync(join(import.meta.dirname, 'testdata/df238f8.br')), directory)
+    unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
   })
   afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
   test('in the directory of a single process', async () => {
     await using dure = await open({ directory: join(directory, 'embedded') })
-    await finishShop(dure.store, { isSplit: true })
+    await finishWork(commit, dure.store, { isSplit: true })
   })
 
   test('on three nodes', async () => {
@@ -31,7 +32,7 @@ describe.concurrent('work that df238f8 left unfinished is completed', () => {
       await cluster.up()
       const nodes = addressesOf(layoutOf(3, cluster.basePort))
       await using dure = await open({ connect: nodes.map(({ peer }) => peer) })
-      await finishShop(dure.store, { isSplit: true })
+      await finishWork(commit, dure.store, { isSplit: true })
     } finally {
       await cluster.dispose()
     }
@@ -43,6 +44,6 @@ describe.concurrent('work that df238f8 left unfinished is completed', () => {
     const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
     expect(code, stderr).toBe(0)
     await using dure = await open({ directory: into })
-    await finishShop(dure.store, { isSplit: true })
+    await finishWork(commit, dure.store, { isSplit: true })
   })
 })

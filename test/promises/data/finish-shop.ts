@@ -176,7 +176,7 @@ async function expectOrders({ order }: Shop, middles: Readonly<Record<string, st
     expect(await order.get(id).result({ waitMs }), id).toBe(`reserve done; ${middle}; charge done`)
 }
 
-async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const found: Item[] = []
   for await (const item of items) found.push(item)
   return found

@@ -14,7 +14,9 @@ import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cl
 import { PostgresServer } from '../../engines/postgres-server.ts'
 import { packDirectory } from '../packed-directory.ts'
 import { checkOut } from '../release/check-out.ts'
+import { entryPath } from '../release/release.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
+import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
 
 type Target = { directory: string } | { connect: string[] } | { url: string }
@@ -80,13 +82,17 @@ async function runWriter(release: string, target: Target): Promise<void> {
 }
 
 async function writeAndDie(release: string, target: Target): Promise<void> {
-  const { Dure, open } = await load(release, 'index.ts')
-  const { postgres } = await load(release, 'postgres.ts')
+  const loadEntry = (file: string) => import(pathToFileURL(entryPath(join(release, 'src'), file)).href)
+  const { participant } = await loadEntry('hono.ts')
+  const { Dure, open } = await loadEntry('index.ts')
+  const { postgres } = await loadEntry('postgres.ts')
   const { nodeTime } = await load(release, 'runtime/node/node-time.ts')
   const { store } = await open('url' in target ? { engine: postgres(target) } : target)
   const shiftMs = WRITTEN_AT_MS - Date.now()
   const clock = { ...nodeTime.clock, wallMs: () => Date.now() + shiftMs }
   // The default name contains the host name.
-  await writeShop(new Dure(store, { ...nodeTime, name: 'shop', clock }), { canSplit: !('url' in target) })
+  const runtime = { ...nodeTime, name: 'shop', clock }
+  if (commit !== 'df238f8') await writeOffice({ Dure, participant, runtime }, store)
+  await writeShop(new Dure(store, runtime), { canSplit: !('url' in target) })
   process.kill(process.pid, 'SIGKILL')
 }

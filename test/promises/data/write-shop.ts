@@ -2,16 +2,16 @@ import type { Dure } from '../../../src/entries/index.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { defineShop, HOUR_MS, parcels, type Shop, shipParcels } from './shop.ts'
 
-const forever = new Promise<never>(() => {})
+export const forever = new Promise<never>(() => {})
 /** Starts something with a handler that never returns, and resolves once that handler runs. */
-const hang = (start: (handler: () => Promise<never>) => unknown) =>
+export const hang = (start: (handler: () => Promise<never>) => unknown) =>
   new Promise<void>((started) =>
     start(() => {
       started()
       return forever
     }),
   )
-const until = (what: string, holds: () => boolean | Promise<boolean>) =>
+export const until = (what: string, holds: () => boolean | Promise<boolean>) =>
   waitFor(what, 30_000, async () => (await holds()) || undefined)
 
 /** Leaves unfinished work in every block. Workers are still running when it returns; the caller kills the process. */

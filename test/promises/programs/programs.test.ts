@@ -51,11 +51,14 @@ describe.concurrent('programs written for 8c670ad do what they did', { timeout: 
   })
 })
 
-describe.concurrent('programs written for df238f8 do what they did', { timeout: TIMEOUT_MS + 10_000 }, () => {
+describe.concurrent('programs written for later releases do what they did', {
+  timeout: TIMEOUT_MS + 10_000,
+}, () => {
   test.for([
     ['events', new URL('./df238f8/events.ts', import.meta.url)],
     ['jobs', new URL('./df238f8/jobs.ts', import.meta.url)],
     ['sagas', new URL('./df238f8/sagas.ts', import.meta.url)],
+    ['features', new URL('./3f3a729/features.ts', import.meta.url)],
   ] as const)('%s', async ([, program]) => {
     expect(await run(program)).toBe(released(program))
   })

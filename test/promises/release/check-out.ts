@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -11,5 +11,8 @@ export function checkOut(commit: string): { readonly directory: string } & Dispo
   const directory = mkdtempSync(join(tmpdir(), 'dure-release-'))
   execFileSync('tar', ['-x', '-C', directory], { input: archive })
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
+  // From `3f3a729` on, a node imports browser pages that are generated.
+  const buildPages = join(directory, 'bin/build-pages.js')
+  if (existsSync(buildPages)) execFileSync(process.execPath, [buildPages])
   return { directory, [Symbol.dispose]: () => rmSync(directory, { recursive: true, force: true }) }
 }

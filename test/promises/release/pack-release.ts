@@ -12,11 +12,14 @@ import { checkOut } from './check-out.ts'
 const [commit] = process.argv.slice(2)
 if (commit === undefined) throw new Error('say which commit: pack-release.ts 8c670ad')
 
-/** The parts of the release that tests load or run. */
+/** The parts of the release that tests load or run, under the paths of all releases. */
 const entries = [
   'index.ts',
   'postgres.ts',
+  'entries/index.ts',
+  'entries/postgres.ts',
   'server/main.ts',
+  'cluster/storage/table/lmdb/writer-thread.ts',
   'storage/table/lmdb/writer-thread.ts',
   'cli/cluster/cluster-file.ts',
 ]

@@ -5,8 +5,10 @@ import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from '../packed-directory.ts'
 
 /** The released commits, oldest first. */
-export const releases = ['8c670ad', 'df238f8'] as const
-type Commit = (typeof releases)[number]
+export const releases = ['8c670ad', 'df238f8', '3f3a729'] as const
+/** The releases that have queues, topics, sagas and the PostgreSQL engine. */
+export const releasesWithBlocks = releases.slice(1)
+export type Commit = (typeof releases)[number]
 
 /** The program and the library of an earlier release. */
 export interface Release {
@@ -39,13 +41,18 @@ export function openRelease(commit: Commit): Release {
   // The release is placed below node_modules, so that it can resolve its dependencies.
   const directory = join(cache, `dure-${commit}-${digest}`)
   if (!existsSync(directory)) unpack(packed, directory)
+  const load = (file: string) => import(pathToFileURL(entryPath(directory, file)).href)
   return {
     directory,
     program: join(directory, 'server/main.js'),
-    load: () => import(pathToFileURL(join(directory, 'index.js')).href),
-    loadPostgres: () => import(pathToFileURL(join(directory, 'postgres.js')).href),
+    load: () => load('index.js'),
+    loadPostgres: () => load('postgres.js'),
   }
 }
+
+/** The path of a package entry. Before `3f3a729`, the entries had no folder of their own. */
+export const entryPath = (src: string, file: string): string =>
+  existsSync(join(src, 'entries')) ? join(src, 'entries', file) : join(src, file)
 
 /** Several tests may unpack concurrently, so the directory gets its final name only when it is complete. */
 function unpack(packed: Buffer, directory: string): void {

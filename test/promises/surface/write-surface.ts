@@ -18,7 +18,7 @@ if (commit === undefined) throw new Error('say which commit: write-surface.ts 8c
 
 /** Programs get these classes from Dure. They cannot call the constructors, whose arguments are internal. */
 const INTERNAL_ARGUMENT =
-  /^(Choreography|EventStore|JoinedDatabases|(Sql)?Projection|Queue|(Replicated|Sharded)\w+|Saga(Run)?|Service|Topic|Test(Mariadb|Postgres))\(\d/
+  /^(Choreography|EventStore|JobHandle|KeyspaceIndex|Limiter|RemoteJobs|StoredSchedules|JoinedDatabases|(Sql)?Projection|Queue|(Replicated|Sharded)\w+|Saga(Run)?|Service|Topic|Test(Dure|Mariadb|Postgres))\(\d|^Keyspace\(4/
 
 using checkout = checkOut(commit)
 const release = checkout.directory
