@@ -28,7 +28,7 @@ export type ErrorCode =
   | 'lease-lost' // the lease expired, was released, or never existed
   | 'not-acquired' // the wait for a lock ended while another holder still had it
   | 'not-leader' // this node cannot serve the request and knows no leader that can
-  | 'not-unique' // another row has the same value in a unique index
+  | 'not-unique' // another row has the same value in a unique index, or an SQL transaction repeats an idempotency key
   | 'overloaded' // too many requests are in flight: slow down and retry
   | 'protocol' // a malformed, unknown or too large frame
   | 'removed' // this node is no longer a member of the cluster

@@ -3,6 +3,7 @@ import { described } from '../../foundation/described.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { scopedKey } from '../core/key-scope.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 
 const STREAM_BYTES_MAX = 500
@@ -56,7 +57,7 @@ export class StreamRows {
 
   /** Returns the key of the row that records the idempotency key of a `decide` call. */
   idempotencyRow(idempotencyKey: string): Uint8Array {
-    return utf8(`${this.#prefix}once\0${idempotencyKey}`)
+    return utf8(`${this.#prefix}once\0${scopedKey('stream', idempotencyKey)}`)
   }
 }
 

@@ -27,6 +27,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { scopedKey } from '../core/key-scope.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
 import type { IndexSet } from './indexes/index-set.ts'
@@ -341,7 +342,9 @@ export class Keyspace<Value, Indexes = any> {
     }
     const call = this.#writeOptions(options)
     const transaction: Transaction = {
-      ...(changes.idempotencyKey !== undefined && { idempotencyKey: changes.idempotencyKey }),
+      ...(changes.idempotencyKey !== undefined && {
+        idempotencyKey: scopedKey('store', changes.idempotencyKey),
+      }),
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
       operations: await Promise.all(changes.operations.map((operation) => this.#operation(operation))),
     }
@@ -368,11 +371,12 @@ export class Keyspace<Value, Indexes = any> {
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
     // If `options` is not an object, return it unchanged, so that the store rejects it.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
-    const { tx } = options as KeyspaceJoinOptions
-    if (typeof tx !== 'object' || tx === null) return { ...options }
+    const { tx, idempotencyKey } = options as KeyspaceJoinOptions & WriteOptions
+    const copy = { ...options, ...(idempotencyKey && { idempotencyKey: scopedKey('store', idempotencyKey) }) }
+    if (typeof tx !== 'object' || tx === null) return copy
     if (isDureTx(tx))
       refuseArgument('a keyspace was given the tx of dure.transact', 'use tx.put or tx.delete')
-    return { ...options, tx: sqlTransactionOf(tx, this.#store) }
+    return { ...copy, tx: sqlTransactionOf(tx, this.#store) }
   }
 
   /** Adds a span to the current trace. A single read or write does not start a trace. */

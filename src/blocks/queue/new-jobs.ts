@@ -13,6 +13,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
 import { checkDelay, DELAY_MS_MAX } from '../core/failure-policy.ts'
+import { scopedId } from '../core/key-scope.ts'
 import { commitsOf } from '../transaction/creations.ts'
 import { countThatFits } from './commit-size.ts'
 import { checkDebounce, type Debounce, debounceWrites } from './debounce.ts'
@@ -66,6 +67,8 @@ export interface NewJob {
    * debounce key.
    */
   readonly unused: Comparison | undefined
+  /** Further conditions for claiming the job in the commit that adds it. */
+  readonly claimIf?: readonly Comparison[]
   /**
    * For a debounced add: the operation that stores the latest data. It is applied even if the add is merged into an
    * existing job.
@@ -110,7 +113,9 @@ export function newJob(
   const addedAt = moment.atMs
   const dueAt = dueTimeOf(runtime, addedAt, options)
   const position = { priority, dueAt, order: moment.order }
-  const id = isOnce ? checkKey(idempotencyKey) : newJobId(runtime, position, group && hashOf(group))
+  const id = isOnce
+    ? scopedId(rowKey(queue, 'used'), checkKey(idempotencyKey))
+    : newJobId(runtime, position, group && hashOf(group))
   const stored: JobContent = {
     ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
     callback,

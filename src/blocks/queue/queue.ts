@@ -15,6 +15,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { type Closable, closable } from '../core/graceful-close.ts'
+import { resolvedId } from '../core/key-scope.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
 import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
@@ -256,7 +257,7 @@ export class Queue<Data, Result = void> {
 
   /** Returns a handle to the job with this id, which another process may have added. It reads nothing yet. */
   get(id: string): JobHandle<Data, Result> {
-    return new JobHandle(this.#access, checkKey(id, 'the id of a job'))
+    return new JobHandle(this.#access, resolvedId(rowKey(this.name, 'used'), checkKey(id, 'the id of a job')))
   }
 
   /**
@@ -276,7 +277,13 @@ export class Queue<Data, Result = void> {
       )
     const shared = ++this.#resultWaiters > OWN_WATCHES_MAX ? this.#outcomeWatch : undefined
     try {
-      return await awaitResult<Result>(this.#context, this.name, id, options, shared)
+      return await awaitResult<Result>(
+        this.#context,
+        this.name,
+        resolvedId(rowKey(this.name, 'used'), id),
+        options,
+        shared,
+      )
     } finally {
       this.#resultWaiters--
     }

@@ -22,6 +22,7 @@ import { countJobs } from '../queue/job-counts.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { readState } from './storage/fan-out.ts'
 import {
+  identityOf,
   logRange,
   NEVER,
   type Phase,
@@ -34,6 +35,7 @@ import {
   type StepRecord,
   stepOf,
 } from './storage/saga-rows.ts'
+import type { RunCall } from './storage/update-saga.ts'
 
 /** The state of a saga, without its steps. Times are in milliseconds since 1970. */
 export interface SagaSummary {
@@ -57,7 +59,7 @@ export interface SagaSummary {
   readonly dueAtMs?: number
   /** The names of the steps that a suspended saga waits for. */
   readonly waitsFor: readonly string[]
-  /** Why the saga is compensated or stuck. */
+  /** Why the saga is compensated or stuck, or cannot be replayed. */
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
@@ -242,7 +244,7 @@ export async function countOpenSagas(
     const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
     sagas.set(parts.saga, sum)
     const counts = await countJobs(context, `+${name}`, options, perQueue)
-    if (parts.isStuck) sum.stuck += counts.delayed
+    if (parts.isStuck) sum.stuck += counts.delayed + counts.waiting
     else {
       sum.due += counts.waiting
       sum.running += counts.running
@@ -258,11 +260,12 @@ export async function readSaga(
   { store, runtime }: BlockContext,
   saga: string,
   id: string,
-  options?: CallOptions,
+  { identity, ...options }: RunCall = {},
 ): Promise<SagaState | undefined> {
   const stored = await store.get(rowKey(saga, 'run', id), options)
   if (!stored.exists) return undefined
   const record = readRun(stored, `the saga ${saga}/${id}`)
+  if (identity !== undefined && identity !== identityOf(record)) return undefined
   const nowMs = runtime.clock.wallMs()
   const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
@@ -317,7 +320,7 @@ const parseJson = (bytes: Uint8Array) => JSON.parse(text(bytes))
 
 function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {
   const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck, group, generation } = record
-  const error = stuck?.reason ?? record.error
+  const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
   const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
   const isActive = phase === 'running' || phase === 'undoing'

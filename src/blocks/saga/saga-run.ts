@@ -2,19 +2,22 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { type AwaitOptions, awaitRow } from '../core/rows/await-row.ts'
+import { scopedKey } from '../core/key-scope.ts'
+import { logOf } from '../core/monitor.ts'
+import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
 import { readSaga, type SagaState } from './inspect.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
 import { encodeResult } from './storage/journal.ts'
-import { readEnd, rowKey } from './storage/saga-rows.ts'
-import { cancelSaga, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
+import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
+import { cancelSaga, type RunCall, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
 export interface SendOptions extends CallOptions {
@@ -25,14 +28,16 @@ export interface SendOptions extends CallOptions {
 const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
 const withoutTx = { tx: 'only saga.start can join a transaction: make this call after the commit' }
 const REASON_CHARACTERS_MAX = 2_000
+const MISSING_WARNING_MS = 30_000
 
-/** A handle to one started saga. Any process can get one with `saga.get(id)`. */
+/** A handle to a saga. One from `start` stays with its run; one from `saga.get(id)` refers to whichever run has the id. */
 export class SagaRun<Result = unknown> {
   readonly id: string
   /** Whether the saga existed before the call that returned this handle. */
   readonly isDuplicate: boolean
   readonly #context: BlockContext
   readonly #saga: string
+  readonly #identity: string | undefined
   readonly #released: (() => EagerStart['released']) | undefined
 
   constructor(
@@ -40,8 +45,10 @@ export class SagaRun<Result = unknown> {
     saga: string,
     id: string,
     isDuplicate: boolean,
+    identity?: string,
     released?: () => EagerStart['released'],
   ) {
+    this.#identity = identity
     this.#released = released
     this.#context = context
     this.#saga = saga
@@ -53,14 +60,33 @@ export class SagaRun<Result = unknown> {
    * Waits for the saga to end, and returns the result of its function.
    *
    * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `not-acquired` when it
-   * has not ended within `waitMs`, with its current state in the message.
+   * has not ended within `waitMs`, with its current state in the message, or was removed after its retention.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
     const read = (value: Uint8Array | undefined) => value && readEnd({ value }, name)
-    const end = await awaitRow(this.#context, rowKey(this.#saga, 'end', this.id), options, {
+    const { store, runtime } = this.#context
+    const key = rowKey(this.#saga, 'end', this.id)
+    const warnAtMs = runtime.clock.monotonicMs() + MISSING_WARNING_MS
+    let identity = this.#identity
+    const end = await awaitRange(this.#context, rangeOfRow(key), options, {
       localValue: this.#released?.()?.then(read),
-      read: ({ value }) => read(value),
+      poll: async (call) => {
+        const [run, stored] = await getMany(store, [rowKey(this.#saga, 'run', this.id), key], call)
+        const found = run!.exists ? identityOf(readRun(run!, `the saga ${name}`)) : undefined
+        identity ??= found
+        if (found !== identity)
+          throw new DureError(
+            'not-acquired',
+            `the saga ${name} was removed with its result: raise its keepMs`,
+          )
+        if (found === undefined && runtime.clock.monotonicMs() > warnAtMs)
+          logOf(this.#context).warnOnce(
+            { event: 'saga-missing', where: `saga ${this.#saga}` },
+            `saga ${name}: does not exist or was removed, so result() waits until it is started: set waitMs to limit the wait`,
+          )
+        return read(stored!.value)
+      },
       timeoutMessage: async (waitMs) => {
         const state = await this.state()
         const found = state === undefined ? 'it does not exist, or was removed' : describeState(state)
@@ -95,7 +121,8 @@ export class SagaRun<Result = unknown> {
     const sent = newMessage(name, message, idempotencyKey)
     if (
       await sendMessage(this.#context, this.#saga, this.id, sent, {
-        key: idempotencyKey,
+        key: scopedKey('message', idempotencyKey),
+        identity: this.#identity,
         hasTimestamp: true,
         ...call,
       })
@@ -116,12 +143,12 @@ export class SagaRun<Result = unknown> {
         `use a string of up to ${REASON_CHARACTERS_MAX} characters`,
       )
     }
-    return withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
+    return this.#withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
   }
 
   /** Resumes a `stuck` saga after the cause has been fixed. Returns false if the saga is not stuck. */
   retry(options: CallOptions = {}): Promise<boolean> {
-    return withCall(options, (call) => retrySaga(this.#context, this.#saga, this.id, call))
+    return this.#withCall(options, (call) => retrySaga(this.#context, this.#saga, this.id, call))
   }
 
   /**
@@ -131,7 +158,9 @@ export class SagaRun<Result = unknown> {
    */
   skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
     const encoded = encodeResult(result, `the result of the step ${step}`)
-    return withCall(options, (call) => skipStep(this.#context, this.#saga, this.id, step, encoded, call))
+    return this.#withCall(options, (call) =>
+      skipStep(this.#context, this.#saga, this.id, step, encoded, call),
+    )
   }
 
   /**
@@ -139,17 +168,14 @@ export class SagaRun<Result = unknown> {
    * retention.
    */
   state(options?: CallOptions): Promise<SagaState | undefined> {
-    return readSaga(this.#context, this.#saga, this.id, options)
+    return readSaga(this.#context, this.#saga, this.id, { ...options, identity: this.#identity })
   }
-}
 
-/** Rejects the option `tx`, and copies the other options. */
-async function withCall(
-  options: CallOptions,
-  change: (call: CallOptions) => Promise<boolean>,
-): Promise<boolean> {
-  checkNames('the options', options, callNames, withoutTx)
-  return change({ signal: options.signal, timeoutMs: options.timeoutMs })
+  /** Rejects the option `tx`, and copies the other options. */
+  async #withCall(options: CallOptions, change: (call: RunCall) => Promise<boolean>): Promise<boolean> {
+    checkNames('the options', options, callNames, withoutTx)
+    return change({ signal: options.signal, timeoutMs: options.timeoutMs, identity: this.#identity })
+  }
 }
 
 const describeState = ({ state, error, waitsFor }: SagaState): string =>

@@ -12,9 +12,10 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { checkDelay } from '../core/failure-policy.ts'
 import { type Closable, closable, type Shutdown } from '../core/graceful-close.ts'
+import { resolvedId } from '../core/key-scope.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
-import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import type { Job, WorkOptions } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
@@ -29,11 +30,12 @@ import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './o
 import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
-import { checkSagaId, endedQueueOf, queueOf, rowKey } from './storage/saga-rows.ts'
+import { checkSagaId, endedQueueOf, identityOf, queueOf, readRun, rowKey } from './storage/saga-rows.ts'
 import { SagaRunner } from './worker/saga-runner.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
+const GRACE_MS = 30_000
 /**
  * The attempt limit of the job worker that runs sagas. It is deliberately too high to reach, because `SagaRunner`
  * decides whether a saga is retried.
@@ -84,6 +86,8 @@ const startOptionNames: Names<StartOptions & Partial<JoinOptions>> = {
 export interface SagaWorkOptions {
   /** Maximum number of sagas that this worker runs at once (default 10). Suspended sagas do not count. */
   readonly concurrency?: number
+  /** How long a retry or a compensation waits for a handler that is still running after its timeout (default 30,000). */
+  readonly graceMs?: number
   /**
    * Called when a saga fails and is compensated (`handler-error`), when one is `stuck`, and when the worker has a
    * permanent error (`failed`).
@@ -97,7 +101,12 @@ export interface SagaWorkOptions {
   readonly replayEachStep?: boolean
 }
 
-const workOptionNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, replayEachStep: true }
+const workOptionNames: Names<SagaWorkOptions> = {
+  concurrency: true,
+  graceMs: true,
+  onTrouble: true,
+  replayEachStep: true,
+}
 
 declare module '../transaction/tx.ts' {
   interface Tx {
@@ -220,20 +229,27 @@ export class Saga<Input = unknown, Result = unknown> {
   }
 
   async #start(start: SagaStart, call: CallOptions): Promise<SagaRun<Result>> {
-    const { id } = start
+    const { id, run } = start
     for (const [runner, worker] of this.#workers) {
       if (await runner.start(worker, start, call)) {
-        return new SagaRun<Result>(this.#context, this.name, id, false, () => runner.released(id))
+        return new SagaRun<Result>(this.#context, this.name, id, false, run.runId, () =>
+          runner.released(id, run),
+        )
       }
     }
     const isDuplicate = await startSaga(this.#context, start, call)
-    return new SagaRun<Result>(this.#context, this.name, id, isDuplicate === true)
+    if (!isDuplicate) return new SagaRun<Result>(this.#context, this.name, id, false, run.runId)
+    const stored = await this.#context.store.get(start.unused.key, call)
+    // The existing run has just been removed, so its id is free.
+    if (!stored.exists) return this.#start(start, call)
+    const identity = identityOf(readRun(stored, `the saga ${this.name}/${id}`))
+    return new SagaRun<Result>(this.#context, this.name, id, true, identity)
   }
 
   /** Returns a handle to the saga with this id, which another process may have started. */
   get(id: string): SagaRun<Result> {
     checkSagaId(id)
-    return new SagaRun<Result>(this.#context, this.name, id, true)
+    return new SagaRun<Result>(this.#context, this.name, resolvedId(rowKey(this.name, 'run'), id), true)
   }
 
   /**
@@ -259,6 +275,7 @@ export class Saga<Input = unknown, Result = unknown> {
     })
     const options = { ...provided }
     checkOnTrouble(options.onTrouble)
+    if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
     const queues = [queueOf(this.name, this.#version), endedQueueOf(this.name)]
     await checkWriteAccess(this.#context, [
       rowKey(this.name, 'run'),
@@ -283,7 +300,12 @@ export class Saga<Input = unknown, Result = unknown> {
     }
   }
 
-  #startWorker({ concurrency = CONCURRENCY, onTrouble, replayEachStep = false }: SagaWorkOptions): Shutdown {
+  #startWorker({
+    concurrency = CONCURRENCY,
+    graceMs = GRACE_MS,
+    onTrouble,
+    replayEachStep = false,
+  }: SagaWorkOptions): Shutdown {
     const task = {
       queue: queueOf(this.name, this.#version),
       block: { kind: 'saga', name: this.name } as const,
@@ -300,10 +322,9 @@ export class Saga<Input = unknown, Result = unknown> {
       version: this.#version,
       keepMs: this.#keepMs,
       replaysEachStep: replayEachStep,
-      body: (steps, input) =>
-        this.#schema === undefined
-          ? this.#body(steps, input as Input)
-          : Promise.resolve(readBySchema(this.#schema, input)).then((read) => this.#body(steps, read)),
+      graceMs,
+      schema: this.#schema,
+      body: (steps, input) => this.#body(steps, input as Input),
       encodeInput: (input) => encodeInput(this.#type, input),
       onTrouble,
     })

@@ -4,6 +4,7 @@ import type { CallOptions, Comparison, Operation } from '../../ports/key-value/k
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { scopedId } from '../core/key-scope.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
@@ -61,9 +62,10 @@ export interface SagaStart {
 
 export async function newSaga(
   { context, name, version, schema, keys }: SagaType,
-  { id, input, key: explicitKey, parent }: NewSaga,
+  { id: givenId, input, key: explicitKey, parent }: NewSaga,
 ): Promise<SagaStart> {
-  checkSagaId(id)
+  checkSagaId(givenId)
+  const id = parent === undefined ? scopedId(rowKey(name, 'run'), givenId) : givenId
   const moment = nextMoment(context.runtime)
   const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), () =>
     keyOf(keys, input as never, explicitKey),
@@ -71,14 +73,22 @@ export async function newSaga(
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
   const run: RunRecord = {
-    ...{ version, phase: 'running', startedAt, dueAt: startedAt },
+    runId: context.runtime.random.id().toString(36),
+    version,
+    phase: 'running',
+    startedAt,
+    dueAt: startedAt,
     ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
-    ...(parent && { parent }),
+    ...(parent && { parent, owner: parent }),
     ...(trace && { trace }),
   }
+  return startOf(name, id, run, encoded)
+}
+
+export function startOf(name: string, id: string, run: RunRecord, encoded: Uint8Array): SagaStart {
   const key = rowKey(name, 'run', id)
   const operations: Operation[] = [
-    ...enqueueSaga(name, id, run, Math.max(startedAt, run.dueAt)),
+    ...enqueueSaga(name, id, run, Math.max(run.startedAt, run.dueAt)),
     { kind: 'put', key, value: utf8(JSON.stringify(run)) },
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
   ]
@@ -101,7 +111,9 @@ export async function encodeInput(
  * payload, because the saga's input is stored in its journal.
  */
 export function asJob(saga: string, { id, run, unused, operations }: SagaStart, data: Uint8Array): NewJob {
-  return { id, unused, operations, stored: { ...jobOfSaga(saga, id, run, run.startedAt).job, data } }
+  // A saga that reuses an id is claimed separately, so that its worker reads the marker.
+  const claimIf = [{ key: rowKey(saga, 'used', id), version: absent }]
+  return { id, unused, claimIf, operations, stored: { ...jobOfSaga(saga, id, run, run.startedAt).job, data } }
 }
 
 /**

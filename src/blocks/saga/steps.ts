@@ -15,6 +15,8 @@ export interface Step extends Claim {
    * An idempotency key for the service that the step calls. It is the same on every attempt and in the compensation.
    */
   readonly key: string
+  /** A second key, for an outside call of the compensation that must not count as a duplicate of the step's call. */
+  readonly undoKey: string
   /** The number of this attempt, starting at 1. */
   readonly attempt: number
 }
@@ -53,7 +55,7 @@ export interface StepOptions<Result = unknown> {
 }
 
 export interface ReceiveOptions<Message> {
-  /** Validates and decodes the message. An invalid message is logged and discarded, and the saga keeps waiting. */
+  /** Validates and decodes the message. An invalid message is logged and skipped, and the saga keeps waiting. */
   readonly schema?: StandardSchema<Message>
   /**
    * How long to wait for the message (no limit by default). Replays do not restart this time. A message sent after the

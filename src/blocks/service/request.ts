@@ -1,5 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { scopedKey } from '../core/key-scope.ts'
 import { headers } from './headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from './idempotency-key.ts'
 import { describedUrl } from './service-rows.ts'
@@ -48,7 +49,7 @@ export async function readRequest(
     copyBody(init.body) ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
   const signal = init.signal ?? (isRequest ? input.signal : undefined)
   const key =
-    idempotencyKey ??
+    scopedKey('service', idempotencyKey) ??
     sentHeaders.get(headers.idempotencyKey) ??
     (IDEMPOTENT_METHODS.has(method) ? undefined : derivedKey())
   if (key !== undefined) {

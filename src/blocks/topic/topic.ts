@@ -23,6 +23,7 @@ import {
   DEFAULT_ATTEMPTS,
 } from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
+import { scopedKey } from '../core/key-scope.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
@@ -235,7 +236,8 @@ export class Topic<Data> {
   async publish(data: Data, options: PublishOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     const rules = { call: 'topic.publish', names: publishNames, foreign: foreignPublishOptions }
     checkOptionNames(this.#context, options, rules)
-    const { tx, idempotencyKey, signal, timeoutMs } = options
+    const { tx, signal, timeoutMs } = options
+    const idempotencyKey = scopedKey('topic', options.idempotencyKey)
     const call = { signal, timeoutMs }
     validateCallOptions(call)
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
@@ -395,7 +397,12 @@ export class Topic<Data> {
       if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
     }
     const publications = attempt.writeSet(Publications)
-    publications.add(this.#context.log, this.name, () => this.#createEvent(data), options?.idempotencyKey)
+    publications.add(
+      this.#context.log,
+      this.name,
+      () => this.#createEvent(data),
+      scopedKey('topic', options?.idempotencyKey),
+    )
   }
 
   #checkSupportsIdempotencyKeys(): void {

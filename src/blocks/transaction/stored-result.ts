@@ -7,6 +7,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
+import { scopedKey } from '../core/key-scope.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 
 /** How long the result of a transaction is retained under its idempotency key. */
@@ -20,7 +21,7 @@ export class StoredResult {
   /** Throws `invalid` if the string is not a valid idempotency key. */
   constructor(idempotencyKey: string) {
     checkGivenIdempotencyKey(idempotencyKey)
-    this.#key = utf8(`+once\0${idempotencyKey}`)
+    this.#key = utf8(`+once\0${scopedKey('transact', idempotencyKey)}`)
   }
 
   /** Returns the result of an earlier call with this key, or undefined if there was none. */

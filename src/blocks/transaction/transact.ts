@@ -28,6 +28,7 @@ import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
 import { ConflictQueue, type Ticket } from './conflict-queue.ts'
 import { ContentionPacer } from './contention-pacer.ts'
+import { checkDuplicateInSql } from './duplicate-in-sql.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import { ReusedKeys } from './reused-keys.ts'
 import { StoredResult } from './stored-result.ts'
@@ -46,7 +47,7 @@ export interface TransactOptions extends SessionOptions {
    * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other
    * writers do not wait if the function calls only `tx.add`, `tx.publish`, `tx.start` or `tx.confirm`. If it also uses
    * a keyspace, or if `idempotencyKey` is set, they wait until the SQL transaction ends, so make this call its last
-   * step.
+   * step. A duplicate key throws `not-unique` if the SQL transaction has written: roll it back.
    */
   readonly tx?: OpenTransaction | undefined
 }
@@ -132,6 +133,7 @@ export class Transactions {
       for (;;) {
         const earlier = storedResult && (await storedResult.read(store, run.callOptions()))
         if (earlier !== undefined) {
+          if (tx !== undefined) await checkDuplicateInSql(this.#context, idempotencyKey!, run.callOptions())
           this.#reusedKeys.resolved(idempotencyKey, true)
           return earlier.result as Result
         }
@@ -311,10 +313,10 @@ class TransactionCall<Result> {
       // The function may have thrown because its reads were inconsistent. In that case it is retried.
       if (!(await this.#validateReads(attempt))) return undefined
       // The transaction may already have committed, through another call with the same idempotency key or a commit
-      // whose response was lost. Seeing its own writes could have made the function throw, so return the stored result
-      // if there is one.
+      // whose response was lost. Seeing its own writes could have made the function throw, so the next attempt
+      // returns the stored result, if there is one.
       const earlier = await storedResult?.read(this.#context.store, this.callOptions())
-      if (earlier !== undefined) return earlier as { readonly result: Result }
+      if (earlier !== undefined) return undefined
       throw outcome.error
     }
     if (!attempt.hasWrites && storedResult === undefined && claims.length === 0) {

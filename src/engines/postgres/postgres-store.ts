@@ -174,6 +174,10 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     return this.#calls.run(options, (call) => this.#staging.stage(call, staged, options.tx))
   }
 
+  hasWritten(options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean> {
+    return this.#calls.run(options, (call) => this.#staging.hasWritten(call, options.tx))
+  }
+
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     validateWatch(range, options)
     if (this.#calls.isClosed) throw closed()

@@ -4,7 +4,7 @@ import type { SqlTransaction, StagedCommits } from '../../ports/key-value/sql-tr
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { encodeRequest } from './requests.ts'
-import { callInTransaction } from './serialized-transaction.ts'
+import { callInTransaction, serialized } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
 /**
@@ -42,6 +42,12 @@ export class Staging {
   constructor(connections: Connections, writes: Writes) {
     this.#connections = connections
     this.#writes = writes
+  }
+
+  async hasWritten(call: Call, tx: SqlTransaction): Promise<boolean> {
+    const text = 'select pg_current_xact_id_if_assigned()::text as xid'
+    const [row] = await this.#connections.query(call, { text }, serialized(tx, call))
+    return row!.xid !== null
   }
 
   /**

@@ -49,6 +49,8 @@ export interface SqlStaging {
    * Guarantee: every write and every strong read that starts after the SQL transaction has committed sees the writes.
    */
   stage?(staged: StagedCommits, options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
+  /** Whether an open SQL transaction has written or locked a row. */
+  hasWritten?(options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
 }
 
 /** Casts a store so that its optional `stage` method can be called. */

@@ -128,12 +128,12 @@ export class JobClaimer {
   }
 
   /** Adds a job and claims it for this worker in the same commit, which saves a separate claim. */
-  async add({ operations, stored, unused }: NewJob, options: CallOptions): Promise<AddOutcome> {
+  async add({ operations, stored, unused, claimIf = [] }: NewJob, options: CallOptions): Promise<AddOutcome> {
     const session = this.#session.current
     if (session === undefined) return {}
     const writer = this.#writer
     const attempt = writer.begin(session)
-    const comparisons = [...attempt.preconditions, ...(unused === undefined ? [] : [unused])]
+    const comparisons = [...attempt.preconditions, ...(unused === undefined ? [] : [unused]), ...claimIf]
     const running = putRunning(this.#options.queue, stored, attempt.holder)
     try {
       const result = await this.#context.store.commit(

@@ -1,4 +1,6 @@
 import type { BlockContext } from '../../core/block-context.ts'
+import { readBySchema } from '../../keyspace/read-by-schema.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import type { Compensation } from '../step/compensation.ts'
@@ -10,8 +12,9 @@ import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
 import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import type { Outcome } from './in-flight.ts'
-import type { ReplayFailure } from './replay-failure.ts'
+import type { RunRecord } from '../storage/saga-rows.ts'
+import { never, type Outcome } from './in-flight.ts'
+import { frontierOf, type ReplayFailure } from './replay-failure.ts'
 import { type ExecutionOptions, StepScheduler } from './step-scheduler.ts'
 
 /**
@@ -69,6 +72,32 @@ export class Execution implements Steps {
    */
   get replayed(): Promise<void> {
     return this.#scheduler.replayed
+  }
+
+  /** Decodes the input. `start` has validated it, so a failure means that this worker has another schema. */
+  async readInput(schema: StandardSchema<unknown>, input: unknown): Promise<unknown> {
+    try {
+      return await readBySchema(schema, input)
+    } catch (error) {
+      if (this.#scheduler.failReplay(error, undefined)) return never()
+      throw error
+    }
+  }
+
+  /** The frontier of a saga that now waits for these steps. It moves only once the function is past the previous one. */
+  nextFrontier(waits: readonly string[]): RunRecord['frontier'] {
+    const { journal } = this.#scheduler
+    const previous = frontierOf(journal)
+    if (previous.length > 0 && !previous.some(this.#scheduler.returnedSteps())) return journal.run.frontier
+    return {
+      generation: journal.run.generation,
+      orders: waits.flatMap((name) => journal.steps.get(name)?.order ?? []),
+    }
+  }
+
+  /** When to offer the messages that this run has refused to another worker's schema. */
+  get reofferAtMs(): number {
+    return this.#scheduler.mailbox.reofferAtMs
   }
 
   /** Whether the run ended with this error because of `run.cancel`, which is not a failure. */

@@ -20,6 +20,11 @@ export interface Delivery {
  * sort before the messages in the inbox, which arrived later.
  */
 const RETURNED_POSITION = -1e9
+/** A refused message is offered again after a quarter of its age, but not sooner than this. */
+const REOFFER_MS_MIN = 60_000
+
+/** Decides whether a step wants to see a message that a schema has refused before. */
+type Reconsiders = (message: Message) => boolean
 
 /**
  * The messages that a saga can still receive: those in its inbox, and those that a `steps.race` branch received before
@@ -31,6 +36,8 @@ export class Mailbox {
   readonly #nowMs: () => number
   /** The names of the steps that received a message in a branch of `steps.race` that has not won (yet). */
   readonly #provisional = new Set<string>()
+  /** When to offer the messages that this run has refused to another worker's schema. */
+  reofferAtMs: number = NEVER
 
   constructor(journal: Journal, nowMs: () => number) {
     this.#journal = journal
@@ -41,8 +48,8 @@ export class Mailbox {
   }
 
   /** The oldest message with this name, unless it was sent after `untilMs`. */
-  next(name: string, untilMs = Number.POSITIVE_INFINITY): Delivery | undefined {
-    const found = this.#returned(name) ?? this.#inInbox(name)
+  next(name: string, untilMs = Number.POSITIVE_INFINITY, reconsiders?: Reconsiders): Delivery | undefined {
+    const found = this.#returned(name) ?? this.#inInbox(name, reconsiders)
     const hasNoTime = typeof found?.source === 'object' && found.source.sentAt === undefined
     return found !== undefined && (hasNoTime || found.sentAtMs <= untilMs) ? found : undefined
   }
@@ -52,7 +59,8 @@ export class Mailbox {
    * at least that message's send time, so the message is accepted even if its sender's clock is ahead.
    */
   deadline(name: string, waitMs: number): number {
-    const { sentAt = 0 } = this.#journal.inbox.messages.find((each) => each.name === name) ?? {}
+    const { sentAt = 0 } =
+      this.#journal.inbox.messages.find((each) => each.name === name && !each.isRefused) ?? {}
     return Math.min(Math.max(Math.ceil(this.#nowMs() + waitMs), sentAt), NEVER)
   }
 
@@ -67,6 +75,11 @@ export class Mailbox {
     } else if (!(await this.#journal.take(step, record, source))) return undefined
     if (record.received !== undefined) this.#provisional.add(step)
     return this.#journal.steps.get(step)
+  }
+
+  refused({ sentAtMs }: Delivery): void {
+    const nowMs = this.#nowMs()
+    this.reofferAtMs = Math.min(this.reofferAtMs, nowMs + Math.max(REOFFER_MS_MIN, (nowMs - sentAtMs) / 4))
   }
 
   #returned(name: string): Delivery | undefined {
@@ -92,9 +105,11 @@ export class Mailbox {
     return oldest
   }
 
-  #inInbox(name: string): Delivery | undefined {
+  #inInbox(name: string, reconsiders: Reconsiders | undefined): Delivery | undefined {
     const { messages } = this.#journal.inbox
-    const position = messages.findIndex((each) => each.name === name)
+    const position = messages.findIndex(
+      (each) => each.name === name && (!each.isRefused || reconsiders?.(each)),
+    )
     const source = messages[position]
     if (source === undefined) return undefined
     // A message that was stored without a send time counts as sent when the saga started, so it is never too late.

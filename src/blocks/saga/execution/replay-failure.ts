@@ -1,21 +1,24 @@
-import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
-import { logOf } from '../../core/monitor.ts'
 import { isStepFailure } from '../step/step-result.ts'
 import type { Journal } from '../storage/journal.ts'
-import type { RunRecord } from '../storage/saga-rows.ts'
 
 const CAUSES_MAX = 5
 
-/**
- * An error that the saga function threw outside any step during a replay, before it reached the recorded step `step`.
- * An earlier run executed the same code without an error.
- */
+/** An error in code that an earlier run got past, or a stored value that the code cannot read. */
 export interface ReplayFailure {
   readonly error: unknown
-  readonly step: string
+  /** The recorded step that the replay did not get past. Undefined if the input could not be read. */
+  readonly step: string | undefined
+}
+
+/**
+ * Returns the steps at which the function last waited. Journals of earlier releases do not record them, and neither do
+ * those of sagas that have never waited.
+ */
+export function frontierOf({ run: { frontier, generation }, steps }: Journal): readonly string[] {
+  const orders = new Set(frontier?.generation === generation ? frontier?.orders : [])
+  return [...steps].filter(([, { order }]) => orders.has(order)).map(([name]) => name)
 }
 
 /**
@@ -53,38 +56,34 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 }
 
 /**
- * Whether a saga whose replay threw `error` is retried later instead of compensated. With `isStrict`, errors of unknown
- * origin are not retried, so that a saga function that is not deterministic fails at once.
+ * Decides whether an error of the saga function is a replay failure. If so, returns the recorded step that the replay did
+ * not get past. `hasReturned` says whether the function has received the outcome of a step.
  */
-export function isRetried(error: unknown, run: RunRecord, isStrict: boolean): boolean {
-  const origin = originOf(error)
-  if (origin !== 'unknown') return origin === 'transient'
-  return !isStrict && (run.replayFailures?.count ?? 0) + 1 < DEFAULT_ATTEMPTS
+export function blockedStep(
+  journal: Journal,
+  error: unknown,
+  called: ReadonlyMap<string, unknown>,
+  hasReturned: (step: string) => boolean,
+): string | undefined {
+  const steps = [...journal.steps]
+    .filter(([, { inside }]) => inside === undefined)
+    .sort(([, left], [, right]) => left.order - right.order)
+  const frontier = frontierOf(journal)
+  if (frontier.length > 0 && !frontier.some(hasReturned)) {
+    // A step that new code has added may fail the saga, like any other step.
+    const added = steps.slice(steps.findLastIndex(([name]) => frontier.includes(name)) + 1)
+    if (originOf(error) === 'step' && added.some(([, { end = {} }]) => 'failed' in end)) return undefined
+    return unreachedStep(journal, called) ?? frontier[0]
+  }
+  if (originOf(error) === 'step') return undefined
+  // The function is past a wait, so the earlier steps that it has not called were removed from the code.
+  const passed = steps.findLastIndex(
+    ([name, { untilMs }]) => (untilMs !== undefined || frontier.includes(name)) && hasReturned(name),
+  )
+  return steps.slice(passed + 1).find(([name]) => !called.has(name))?.[0]
 }
 
 export const describeReplayFailure = ({ error, step }: ReplayFailure): string =>
-  `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`
-
-/**
- * Logs a failed replay, and returns the run record that schedules the saga's next attempt with backoff. Returns
- * undefined once the replays have been failing for a day.
- */
-export function retryReplay(
-  context: BlockContext,
-  { run, claimed }: Journal,
-  failure: ReplayFailure,
-): RunRecord | undefined {
-  const nowMs = context.runtime.clock.wallMs()
-  const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
-  if (nowMs - sinceMs >= SAGA_STUCK_AFTER_MS) return undefined
-  const count = (run.replayFailures?.count ?? 0) + 1
-  if (Number.isInteger(Math.log2(count))) {
-    const where = `saga ${claimed.saga}/${claimed.id}`
-    logOf(context).warn(
-      { event: 'replay-retrying', where, step: failure.step, attempt: count, err: failure.error },
-      `${where}: will be retried after attempt ${count}, because ${describeReplayFailure(failure)}`,
-    )
-  }
-  const dueAt = Math.ceil(nowMs + retryDelayMs(context.runtime, count))
-  return { ...run, dueAt, waitsFor: [`replay ${failure.step}`], replayFailures: { sinceMs, count } }
-}
+  step === undefined
+    ? `the input cannot be read: ${errorText(error)}`
+    : `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`

@@ -96,6 +96,10 @@ export class StepCalls {
     return promise
   }
 
+  get pendingNames(): ReadonlySet<string> {
+    return new Set([...this.#pending].map(({ name }) => name))
+  }
+
   /** Finds the step call whose method of `Steps` returned this promise. Derived promises (`.then`) do not match. */
   callOf(promise: unknown): PendingCall | undefined {
     return this.#byPromise.get(promise as object)

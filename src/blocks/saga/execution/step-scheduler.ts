@@ -12,7 +12,7 @@ import { CompletionOrder, rankOf } from './completion-order.ts'
 import { InFlight, never } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
 import { type EventTime, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
-import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
+import { blockedStep, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
 import { StepCalls } from './step-calls.ts'
 
 const STEPS_MAX = 10_000
@@ -145,8 +145,24 @@ export class StepScheduler {
    * inside that lock count.
    */
   retriesAfter(error: unknown, lock?: string): boolean {
-    const step = unreachedStep(this.journal, this.compensations, lock)
-    if (step === undefined || !this.#isRetried?.(error)) return false
+    const step =
+      lock === undefined && !this.isReplayOnly
+        ? blockedStep(this.journal, error, this.compensations, this.returnedSteps())
+        : unreachedStep(this.journal, this.compensations, lock)
+    return (
+      step !== undefined && (lock === undefined || originOf(error) !== 'step') && this.failReplay(error, step)
+    )
+  }
+
+  /** Returns a test for whether the saga function has received the outcome of a step by now. */
+  returnedSteps(): (step: string) => boolean {
+    const { pendingNames } = this.calls
+    return (step) => this.compensations.has(step) && !pendingNames.has(step)
+  }
+
+  /** Stops this run so that the saga is retried later. Returns false if the error is to fail the saga instead. */
+  failReplay(error: unknown, step: string | undefined): boolean {
+    if (!this.#isRetried?.(error)) return false
     this.replayFailure ??= { error, step }
     this.inFlight.stop()
     return true
@@ -232,7 +248,10 @@ export class StepScheduler {
   decode<Result>(call: PendingCall, end: StepEnd, schema?: StandardSchema<Result>): Promise<Result> {
     call.isDecoding = true
     this.calls.branches.resumed(call.frame.branch)
-    return resultOf(call.name, end, schema).finally(() => this.#recheck())
+    // The value was valid when it was stored, so the schema has changed. The saga function must not catch that error.
+    const onUnreadable = (error: unknown) =>
+      this.failReplay(error, call.name) ? never() : Promise.reject(error)
+    return resultOf(call.name, end, schema, onUnreadable).finally(() => this.#recheck())
   }
 
   /**

@@ -2,21 +2,13 @@ import { participantOf } from '../../transaction/participant.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
-import { SagaRun } from '../saga-run.ts'
 import type { SagaHandle } from '../start.ts'
-import { newSaga, type SagaType, startSaga } from '../start.ts'
+import { newSaga, type SagaType, startOf, startSaga } from '../start.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
-import {
-  childId,
-  NEVER,
-  type Parent,
-  readEnd,
-  rowKey,
-  type StepEnd,
-  type StepRecord,
-} from '../storage/saga-rows.ts'
+import { childId, NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { compensationOf } from './check-steps.ts'
 import { compensateChild } from './compensate-child.ts'
+import { findChild, hasChildEnded, parentOf } from './find-child.ts'
 import { awaitMessage } from './receive-step.ts'
 import { resultOf } from './step-result.ts'
 
@@ -29,23 +21,21 @@ export function callChild<Input, Result>(
 ): Promise<Result> {
   return scheduler.track(name, async (call) => {
     const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
-    const child = new SagaRun(scheduler.context, kind.name, childId(parentOf(scheduler, name)), true)
     const existing = scheduler.register(
       call,
-      compensationOf({ undo: () => compensateChild(scheduler.context, kind.name, child) }),
+      compensationOf({
+        undo: () => compensateChild(scheduler.context, scheduler.journal, { saga: kind.name, step: name }),
+      }),
     )
     if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
     const record = await startChild(scheduler, call, existing, kind, input)
     const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => ({
-      end: isEndReference(data) ? await readChildEnd(scheduler, kind.name, child.id) : (data as StepEnd),
+      end: isEndReference(data)
+        ? await readChildEnd(scheduler, kind.name, record.child!.id)
+        : (data as StepEnd),
     }))
     return resultOf<Result>(name, end)
   })
-}
-
-function parentOf({ journal }: StepScheduler, step: string): Parent {
-  const { saga, id } = journal.claimed
-  return { saga, id, step, generation: journal.run.generation }
 }
 
 async function startChild(
@@ -55,27 +45,27 @@ async function startChild(
   kind: SagaType,
   input: unknown,
 ): Promise<StepRecord> {
-  const { claim } = scheduler.journal.claimed
-  const parent = parentOf(scheduler, call.name)
-  const child = { id: childId(parent), input, parent }
+  const { journal } = scheduler
+  const { name: step } = call
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
-  const creating = Promise.allSettled([newSaga(kind, child)])
+  const parent = parentOf(journal, step)
+  const creating = Promise.allSettled([newSaga(kind, { id: childId(parent), input, parent })])
   if (scheduler.isReplayOnly) return never()
-  const [[created], hasStarted] = await scheduler.write(async () => {
-    const read = () => kind.context.store.get(rowKey(kind.name, 'run', child.id))
-    const hasEnded = scheduler.mailbox.next(endMessage(call.name)) !== undefined
-    return [
-      await creating,
-      existing !== undefined && (hasEnded || (await scheduler.journal.withRetries(read)).exists),
-    ] as const
-  })
-  if (hasStarted) return scheduler.begin(call, existing, fields)
-  if (created.status === 'rejected') throw created.reason
-  const record = await scheduler.begin(call, existing, fields)
-  await scheduler.write(() =>
-    scheduler.journal.withRetries(() => startSaga(kind.context, created.value, { holding: claim })),
-  )
-  return record
+  const request = <Value>(send: () => Promise<Value>): Promise<Value> =>
+    scheduler.write(() => journal.withRetries(send))
+  const [created] = await scheduler.write(() => creating)
+  const find = () => request(() => findChild(kind.context.store, journal, { saga: kind.name, step }))
+  let record = existing
+  for (let found = existing && (await find()); ; found = await find()) {
+    const child = { saga: kind.name, id: found?.id ?? childId(parent) }
+    const hasStarted = found !== undefined && (found.exists || hasChildEnded(journal, step))
+    if (hasStarted) return { ...(await scheduler.begin(call, record, fields)), child }
+    if (created.status === 'rejected') throw created.reason
+    record = { ...(await scheduler.begin(call, record, { ...fields, child })), child }
+    const start = startOf(kind.name, child.id, created.value.run, created.value.input)
+    const isTaken = await request(() => startSaga(kind.context, start, { holding: journal.claimed.claim }))
+    if (!isTaken) return record
+  }
 }
 
 function readChildEnd(scheduler: StepScheduler, saga: string, id: string): Promise<StepEnd> {

@@ -1,20 +1,22 @@
 import { errorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-span.ts'
-import type { BlockContext } from '../../core/block-context.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
+import { keyScopes } from '../../core/key-scope.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step } from '../steps.ts'
 import type { ClaimedSaga } from '../storage/journal.ts'
 import type { Failure } from '../storage/saga-rows.ts'
+import type { StepKeys } from './step-keys.ts'
 
 /** The default timeout of one attempt of a step or its compensation. */
 export const TIMEOUT_MS = 30_000
 
 interface Call {
-  readonly key: string
+  readonly keys: StepKeys
   readonly attempt: number
   readonly timeoutMs: number
   /** Aborts the attempt early. The attempt is also aborted when the worker loses its claim on the saga. */
@@ -38,8 +40,8 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
 })
 
 /**
- * Runs one attempt of a step's handler or compensation. If the attempt times out or a shutdown releases the saga, this
- * returns at once, even if the handler ignores its abort signal.
+ * Runs one attempt of a step's handler or compensation. After a timeout, it waits up to `graceMs` for the handler to
+ * return. If a shutdown releases the saga, it returns at once.
  */
 export function callHandler<Result>(
   context: BlockContext,
@@ -58,13 +60,19 @@ export function callHandler<Result>(
 }
 
 async function callWithTimeout<Result>(
-  { store, runtime }: BlockContext,
+  context: BlockContext,
   claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
-  { key, attempt, timeoutMs, signal }: Call,
+  { keys, attempt, timeoutMs, signal }: Call,
 ): Promise<Called<Result>> {
+  const { store, runtime } = context
+  const { key, undoKey } = keys
   const controller = new AbortController()
-  const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal), { key, attempt })
+  const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal), {
+    key,
+    undoKey,
+    attempt,
+  })
   const sources = [claimed.signal, ...(signal === undefined ? [] : [signal])]
   let giveUp = (_: unknown): void => {}
   const isReleased = (): boolean => hasCode(claimed.signal.reason, 'closed')
@@ -78,6 +86,7 @@ async function callWithTimeout<Result>(
   for (const source of sources) source.addEventListener('abort', abort, { once: true })
   if (sources.some(({ aborted }) => aborted)) abort()
   let end = (): void => {}
+  let running: Promise<Result> | undefined
   try {
     const timedOut = new Promise<never>((_, reject) => {
       const timer = runtime.timer(timeoutMs, () => {
@@ -90,13 +99,29 @@ async function callWithTimeout<Result>(
       end = () => timer.cancel()
       giveUp = reject
     })
-    return { result: await Promise.race([(async () => run(step))(), timedOut]) }
+    running = keyScopes.run(keys, async () => run(step))
+    return { result: await Promise.race([running, timedOut]) }
   } catch (error) {
+    if (controller.signal.aborted) await awaitStopped(context, claimed, running)
     return { error, step }
   } finally {
     end()
     for (const source of sources) source.removeEventListener('abort', abort)
   }
+}
+
+/** Waits for an aborted handler to return, so that it overlaps neither its retry nor a compensation. */
+async function awaitStopped(context: BlockContext, claimed: ClaimedSaga, running: unknown): Promise<void> {
+  const returned = new AbortController()
+  void Promise.allSettled([running]).then(() => returned.abort())
+  const isOver = AbortSignal.any([returned.signal, claimed.signal])
+  await pause(context.runtime, claimed.graceMs, isOver)
+  if (isOver.aborted) return
+  const where = `saga ${claimed.saga}/${claimed.id}`
+  logOf(context).warn(
+    { event: 'handler-abandoned', where },
+    `${where}: continues although a handler is still running ${claimed.graceMs} ms after its timeout: make it stop when its signal aborts, or raise graceMs`,
+  )
 }
 
 interface Retry {

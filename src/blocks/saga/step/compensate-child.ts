@@ -1,8 +1,10 @@
 import type { BlockContext } from '../../core/block-context.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
-import type { SagaRun } from '../saga-run.ts'
+import type { Journal } from '../storage/journal.ts'
 import { readRun, rowKey } from '../storage/saga-rows.ts'
+import { cancelSaga } from '../storage/update-saga.ts'
+import { findChild, hasChildEnded } from './find-child.ts'
 
 /**
  * How long a parent saga waits in its worker for a cancelled child to finish compensating. The wait is short because it
@@ -16,9 +18,11 @@ const WAIT_MS = 500
  */
 export class ChildNotCompensated extends Error {
   readonly #brand = true
+  /** Whether the child no longer exists, so that no retry can succeed. */
+  isRemoved = false
 
   /** Tests whether a thrown value is this error. Unlike `instanceof`, it does not throw for a revoked proxy. */
-  static is(thrown: unknown): boolean {
+  static is(thrown: unknown): thrown is ChildNotCompensated {
     return typeof thrown === 'object' && thrown !== null && #brand in thrown
   }
 }
@@ -27,11 +31,21 @@ export class ChildNotCompensated extends Error {
  * Cancels a child saga, and waits briefly for its compensation. Throws `ChildNotCompensated` if that has not finished,
  * so that the caller retries later.
  */
-export async function compensateChild(context: BlockContext, saga: string, child: SagaRun): Promise<void> {
+export async function compensateChild(
+  context: BlockContext,
+  journal: Journal,
+  { saga, step }: { readonly saga: string; readonly step: string },
+): Promise<void> {
   const { store, runtime } = context
-  const key = rowKey(saga, 'run', child.id)
-  const isNew = await child.cancel('its parent saga is being compensated')
-  const name = `the saga ${saga}/${child.id}`
+  const { id, exists } = await findChild(store, journal, { saga, step })
+  const name = `the saga ${saga}/${id}`
+  if (!exists) {
+    if (!hasChildEnded(journal, step) || 'failed' in (journal.steps.get(step)!.end ?? {})) return
+    const message = `${name} was removed after it had ended: compensate it by hand, then skip the step ${step}`
+    throw Object.assign(new ChildNotCompensated(message), { isRemoved: true })
+  }
+  const key = rowKey(saga, 'run', id)
+  const isNew = await cancelSaga(context, saga, id, 'its parent saga is being compensated')
   const untilMs = runtime.clock.monotonicMs() + (isNew ? WAIT_MS : 0)
   for (;;) {
     const from = await store.cursor()

@@ -2,9 +2,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import { type StepRecord, stepKey } from '../storage/saga-rows.ts'
+import type { StepRecord } from '../storage/saga-rows.ts'
 import { callHandler, failureOf, logRetry, stepSpan } from './call-handler.ts'
 import { ChildNotCompensated } from './compensate-child.ts'
+import { StepKeys } from './step-keys.ts'
 
 export interface Compensation {
   readonly run: (step: Step) => unknown
@@ -16,11 +17,16 @@ export type CompensationOutcome =
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
   | { readonly kind: 'stuck'; readonly step: string; readonly reason: string; readonly error?: unknown }
 
-/** Returns the steps that still need compensation, the latest first. */
+const isOpenChild = ({ child, end }: StepRecord): boolean => child !== undefined && end === undefined
+
+/** Returns the steps that still need compensation: child sagas that may still be running, and then the latest first. */
 export const stepsToCompensate = (journal: Journal): readonly (readonly [string, StepRecord])[] =>
   [...journal.steps]
     .filter(([, { undo }]) => undo === 'asked')
-    .sort(([, left], [, right]) => right.order - left.order)
+    .sort(
+      ([, left], [, right]) =>
+        Number(isOpenChild(right)) - Number(isOpenChild(left)) || right.order - left.order,
+    )
 
 /**
  * Compensates the steps in reverse order. A running compensation is aborted only by its timeout or when the worker
@@ -38,14 +44,13 @@ export async function compensateSteps(
     if (undo === undefined) return { kind: 'stuck', step: name, reason: missingCompensation(name, record) }
     const { sinceMs: firstMs, count } = record.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
-    const key = stepKey(saga, id, name, journal.run.generation)
-    const call = {
-      ...{ key, attempt: count + 1, timeoutMs: undo.timeoutMs },
-      ...{ span: stepSpan('undo', saga, id, name), trace: journal.run.trace },
-    }
+    const keys = new StepKeys(journal, name, 'undo')
+    const span = stepSpan('undo', saga, id, name)
+    const call = { keys, attempt: count + 1, timeoutMs: undo.timeoutMs, span, trace: journal.run.trace }
     const called = await callHandler(context, journal.claimed, undo.run, call)
     if ('result' in called) {
       await journal.write(name, { ...record, undo: 'done' })
+      if (!journal.run.scopesUndo) await journal.writeRun({ ...journal.run, scopesUndo: true })
       continue
     }
     journal.claimed.signal.throwIfAborted()
@@ -56,6 +61,8 @@ export async function compensateSteps(
       errorDetails,
       undoFailures: { sinceMs, count: call.attempt },
     })
+    if (ChildNotCompensated.is(called.error) && called.error.isRemoved)
+      return { kind: 'stuck', step: name, reason: error }
     if (nowMs() - sinceMs >= SAGA_STUCK_AFTER_MS) {
       return {
         kind: 'stuck',

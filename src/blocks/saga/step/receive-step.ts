@@ -5,7 +5,7 @@ import type { Delivery } from '../execution/mailbox.ts'
 import type { EventTime } from '../execution/race-timeline.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { ReceiveOptions } from '../steps.ts'
-import { endMessage } from '../storage/inbox.ts'
+import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
 import { NEVER, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { checkReceive } from './check-steps.ts'
 import { decode } from './step-result.ts'
@@ -26,19 +26,27 @@ export function receiveStep<Message>(
       untilMs,
       ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
     })
-    const end = await awaitMessage(scheduler, call, record, sentAs, async ({ data }) => {
-      await decode(data, schema)
-      const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
-      const received = branches.length === 0 ? undefined : { name: sentAs, branches }
-      return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
-    })
+    const end = await awaitMessage(
+      scheduler,
+      call,
+      record,
+      sentAs,
+      async ({ data }) => {
+        await decode(data, schema)
+        const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
+        const received = branches.length === 0 ? undefined : { name: sentAs, branches }
+        return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
+      },
+      schema !== undefined,
+    )
     return scheduler.decode(call, end, schema)
   })
 }
 
 /**
  * Waits for a message that was sent no later than the step's deadline (`record.untilMs`), and returns the step's
- * outcome. `read` converts the message; if it throws, the message is discarded as invalid and the wait continues.
+ * outcome. `read` converts the message; if it throws, the message is marked as refused and the wait continues. Only a
+ * step with a schema is offered messages that were refused before.
  */
 export async function awaitMessage(
   scheduler: StepScheduler,
@@ -46,9 +54,12 @@ export async function awaitMessage(
   record: StepRecord,
   messageName: string,
   read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+  hasSchema = false,
 ): Promise<StepEnd> {
   const { name } = call
-  const next = () => scheduler.mailbox.next(messageName, record.untilMs)
+  const refused = new Set<string>()
+  const reconsiders = ({ data }: StoredMessage): boolean => hasSchema && !refused.has(JSON.stringify(data))
+  const next = () => scheduler.mailbox.next(messageName, record.untilMs, reconsiders)
   const isChild = messageName === endMessage(name)
   const eventTime = (): EventTime | undefined => {
     const found = next()
@@ -61,7 +72,7 @@ export async function awaitMessage(
     await scheduler.mayBegin(call)
     const delivery = next()
     if (delivery !== undefined)
-      record = (await scheduler.write(() => take(scheduler, call, record, delivery, read))) ?? record
+      record = (await scheduler.write(() => take(scheduler, call, record, delivery, read, refused))) ?? record
     else if (isLate()) {
       const failed = {
         message: `no message was sent to the step ${name} before its deadline`,
@@ -84,6 +95,7 @@ async function take(
   record: StepRecord,
   delivery: Delivery,
   read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+  refused: Set<string>,
 ): Promise<StepRecord | undefined> {
   const { name } = call
   const next = await read(delivery).then(
@@ -93,7 +105,10 @@ async function take(
       endedAt: scheduler.nowMs(),
       occurredAt: delivery.sentAtMs,
     }),
-    (err: unknown): StepRecord => {
+    (err: unknown): StepRecord | undefined => {
+      refused.add(JSON.stringify(delivery.data))
+      scheduler.mailbox.refused(delivery)
+      if (typeof delivery.source === 'object' && delivery.source.isRefused) return undefined
       const where = `saga ${scheduler.journal.claimed.saga}/${scheduler.journal.claimed.id}`
       const error = `a message was rejected: ${errorText(err)}`
       logOf(scheduler.context).warn(
@@ -103,5 +118,5 @@ async function take(
       return { ...record, error }
     },
   )
-  return scheduler.mailbox.take(name, scheduler.completions.ranked(call, next), delivery)
+  return next && scheduler.mailbox.take(name, scheduler.completions.ranked(call, next), delivery)
 }

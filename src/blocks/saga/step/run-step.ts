@@ -1,9 +1,11 @@
+import { DureError } from '../../../foundation/errors.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
+import { LOSS_CAUSES } from '../worker/saga-claim.ts'
 import { checkStep, compensationOf } from './check-steps.ts'
-import { attemptStep } from './step-attempt.ts'
+import { type Attempt, attemptStep } from './step-attempt.ts'
 
 /** Implements `steps.step`: returns the recorded result, or attempts the handler until the step has ended. */
 export function runStep<Result>(
@@ -22,9 +24,18 @@ export function runStep<Result>(
     while (record.end === undefined) {
       if (record.untilMs !== undefined) await scheduler.until(call, record, 'retry')
       await scheduler.mayBegin(call)
-      record = await scheduler.inFlight.track(() => attemptAndStore(scheduler, call, record, run, options))
+      const isFirst = existing === undefined && record.failures === undefined
+      record = await scheduler.inFlight.track(() =>
+        attemptAndStore(scheduler, call, record, { run, options, isFirst }),
+      )
     }
     return scheduler.decode(call, await scheduler.recorded(call, record, 'ended'), options.schema)
+  })
+}
+
+function throwLost(): never {
+  throw new DureError('lease-lost', `its worker lost the claim during the attempt. ${LOSS_CAUSES}`, {
+    outcome: 'unknown',
   })
 }
 
@@ -32,23 +43,30 @@ async function attemptAndStore(
   scheduler: StepScheduler,
   call: PendingCall,
   before: StepRecord,
-  run: (step: Step) => unknown,
-  options: StepOptions,
+  { run, options, isFirst }: Pick<Attempt, 'isFirst' | 'options' | 'run'>,
 ): Promise<StepRecord> {
   const { name } = call
   const { lagMs } = scheduler.lagOf(call)
   const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) =>
     scheduler.calls.runHandler({ step: name, isCompensation: false, signal }, inside)
+  // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
+  // that loses the claim counts as failed.
+  const { isRecovered } = scheduler.journal.claimed
+  const isSuspect = isRecovered || before.isAttempting !== undefined
+  const wasLost = isRecovered && before.isAttempting === true
   const attempt = {
     name,
-    record: { ...before, lagMs },
-    run,
+    record: { ...before, lagMs, isAttempting: isSuspect ? false : undefined },
+    run: wasLost ? throwLost : run,
+    isFirst,
     enter,
     options,
     signal: scheduler.inFlight.signal,
   }
   call.isRunning = true
   try {
+    if (isSuspect && !wasLost)
+      await scheduler.write(() => scheduler.journal.write(name, { ...before, isAttempting: true }))
     const attempted = await scheduler.timeline.whileRunning(lagMs ?? 0, () =>
       attemptStep(scheduler.context, scheduler.journal, attempt),
     )

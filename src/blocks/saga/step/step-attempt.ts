@@ -3,17 +3,20 @@ import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { encodeResult, type Journal } from '../storage/journal.ts'
-import { type StepEnd, type StepRecord, stepKey } from '../storage/saga-rows.ts'
+import type { StepEnd, StepRecord } from '../storage/saga-rows.ts'
 import { callHandler, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
+import { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 
-interface Attempt {
+export interface Attempt {
   readonly name: string
   readonly record: StepRecord
   readonly run: (step: Step) => unknown
   /** Runs a function in the async context of this step's handler, so that steps that it calls count as nested. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
   readonly options: StepOptions
+  /** Whether the journal shows that no attempt has begun before this one. */
+  readonly isFirst: boolean
   /** Aborts when the saga is cancelled or has failed. */
   readonly signal: AbortSignal
 }
@@ -25,17 +28,16 @@ interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, record, run, enter, options, signal }: Attempt,
+  { name, record, run, enter, options, isFirst, signal }: Attempt,
 ): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
   const { failures = 0, untilMs: _, ...rest } = record
   const { saga, id } = journal.claimed
   const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
-  const call = {
-    ...{ key: stepKey(saga, id, name, journal.run.generation), attempt: failures + 1, timeoutMs, signal },
-    ...{ span: stepSpan('step', saga, id, name), trace: journal.run.trace },
-  }
+  const keys = new StepKeys(journal, name, 'step')
+  const span = stepSpan('step', saga, id, name)
+  const call = { keys, attempt: failures + 1, timeoutMs, signal, span, trace: journal.run.trace }
   const logFailure = (err: unknown): StepEnd => {
     const failed = failureOf(context, err)
     const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
@@ -64,7 +66,14 @@ export async function attemptStep(
     call,
   )
   if ('result' in called) {
-    return { ...rest, ...(failures > 0 && { failures }), end: called.result, endedAt: clock.wallMs() }
+    const keyUses = isFirst ? keys.uses : undefined
+    return {
+      ...rest,
+      ...(failures > 0 && { failures }),
+      keyUses,
+      end: called.result,
+      endedAt: clock.wallMs(),
+    }
   }
   const { error, step } = called
   journal.claimed.signal.throwIfAborted()

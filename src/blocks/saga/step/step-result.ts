@@ -26,6 +26,7 @@ export async function resultOf<Result>(
   name: string,
   end: StepEnd,
   schema?: StandardSchema<Result>,
+  onUnreadable: (error: DureError) => Promise<never> = (error) => Promise.reject(error),
 ): Promise<Result> {
   if ('failed' in end) {
     const { details, ...failed } = end.failed
@@ -40,9 +41,8 @@ export async function resultOf<Result>(
   try {
     return await decode(end.result, schema)
   } catch (cause) {
-    throw new DureError('corrupt', `the result of the step ${name} cannot be read: ${errorText(cause)}`, {
-      cause,
-    })
+    const message = `the result of the step ${name} cannot be read: ${errorText(cause)}`
+    return onUnreadable(new DureError('corrupt', message, { cause }))
   }
 }
 

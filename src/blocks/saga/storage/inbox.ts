@@ -7,6 +7,8 @@ import { DATA_BYTES_MAX, readRecord, rowKey } from './saga-rows.ts'
 
 /** How many idempotency keys of recent messages a saga remembers. A message with an older key is not deduplicated. */
 const KEYS_MAX = 1_000
+/** How many refused messages an inbox keeps. */
+const REFUSED_MAX = 100
 
 export interface Message {
   readonly name: string
@@ -17,6 +19,8 @@ export interface Message {
    * step that waits for it.
    */
   readonly sentAt?: number | undefined
+  /** Whether a schema has rejected the message. It is kept for code with another schema, while there is room. */
+  readonly isRefused?: true
 }
 
 /**
@@ -92,6 +96,8 @@ export function withMessage(
   }
   const sizeBytes = Buffer.byteLength(JSON.stringify(next))
   if (sizeBytes <= DATA_BYTES_MAX + (message.name.startsWith('\0') ? ENDS_BYTES_MAX : 0)) return next
+  const refused = inbox.messages.find(({ isRefused }) => isRefused)
+  if (refused !== undefined) return withMessage(withoutMessage(inbox, refused), message, key, saga)
   if (inbox.messages.length === 0) {
     return refuseArgument(
       `the message has ${sizeBytes} bytes`,
@@ -107,6 +113,17 @@ export function withMessage(
 
 export function withoutMessage(inbox: Inbox, message: Message): Inbox {
   return { ...inbox, messages: inbox.messages.filter((each) => each !== message) }
+}
+
+export function withRefused(inbox: Inbox, message: Message): Inbox {
+  if (message.name.startsWith('\0')) return withoutMessage(inbox, message)
+  const messages = inbox.messages.map(
+    (each): Message => (each === message ? { ...each, isRefused: true } : each),
+  )
+  const refused = messages.filter(({ isRefused }) => isRefused)
+  return refused.length > REFUSED_MAX
+    ? withoutMessage({ ...inbox, messages }, refused[0]!)
+    : { ...inbox, messages }
 }
 
 /** Returns the saga id in the key of an inbox row. */

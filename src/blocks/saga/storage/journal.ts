@@ -20,6 +20,7 @@ import {
   readInbox,
   type StoredInbox,
   withoutMessage,
+  withRefused,
 } from './inbox.ts'
 import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
 import {
@@ -33,6 +34,7 @@ import {
   type StepRecord,
   stepOf,
 } from './saga-rows.ts'
+import { withKeyTargets } from './used-id.ts'
 
 /**
  * A saga that this worker has claimed. `claim` is a comparison on the version of the saga's queue row. Every write
@@ -51,6 +53,12 @@ export interface ClaimedSaga {
   readonly signal: AbortSignal
   /** The background task through which store errors are reported. All sagas of the worker share it. */
   readonly task: BackgroundTask
+  /** Whether the previous worker lost its claim. */
+  readonly isRecovered: boolean
+  /** How long to wait for a handler to return after its timeout. */
+  readonly graceMs: number
+  /** Additions to `RunRecord.keyTargets`, which are stored when the claim ends. */
+  readonly keyTargets: Set<string>
 }
 
 /**
@@ -110,7 +118,8 @@ export class Journal {
   ): Promise<Journal | undefined> {
     const { store } = context
     const { saga, id, signal } = claimed
-    const [run, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)], { signal })
+    const keys = (['run', 'in', 'used'] as const).map((part) => rowKey(saga, part, id))
+    const [run, inbox, used] = await getMany(store, keys, { signal })
     if (!run!.exists) return undefined
     const record = readRun(run!, `the saga ${saga}/${id}`)
     const journal = new Journal(
@@ -131,6 +140,8 @@ export class Journal {
       if (name === '') journal.input = new Uint8Array(value)
       else journal.#load(name, { value: new Uint8Array(value), version })
     }
+    if (used!.exists && !record.isIdReused && journal.steps.size === 0)
+      await journal.writeRun({ ...journal.run, isIdReused: true })
     return journal
   }
 
@@ -153,6 +164,8 @@ export class Journal {
     const { saga, id } = this.claimed
     this.steps.set(name, readStep(row, `the step ${name} of ${saga}/${id}`))
     this.#rows.set(name, row)
+    if (this.claimed.isRecovered)
+      for (const use of this.steps.get(name)!.keyUses ?? []) this.claimed.keyTargets.add(use)
   }
 
   /** Returns the journal's rows for caching, after `release`. Undefined if the outcome of a write is not known. */
@@ -189,7 +202,7 @@ export class Journal {
   /**
    * Records the end of a step that waits for a message, and atomically removes `message` from the inbox. `message` is
    * undefined if the wait timed out. If the inbox has changed in the store, this method writes nothing, refreshes
-   * `this.inbox` and returns false.
+   * `this.inbox` and returns false. A record without an end marks the message as refused instead.
    */
   async take(name: string, record: StepRecord, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)
@@ -197,7 +210,10 @@ export class Journal {
     if (message !== undefined && !before.inbox.messages.includes(message)) return false
     const value = encode(record)
     const operations: Operation[] = [{ kind: 'put', key: own.key, value }]
-    const inbox = message === undefined ? undefined : withoutMessage(before.inbox, message)
+    const inbox =
+      message === undefined
+        ? undefined
+        : (record.end === undefined ? withRefused : withoutMessage)(before.inbox, message)
     if (inbox !== undefined) operations.push(putInbox(before, inbox))
     const version = await this.#commit(own, operations, before)
     if (version === undefined) return false
@@ -220,9 +236,9 @@ export class Journal {
    */
   async release(record: RunRecord, more: readonly Operation[] = []): Promise<boolean> {
     const own = this.#runRow()
-    const { saga, id, leave } = this.claimed
+    const { saga, id, leave, keyTargets } = this.claimed
     const queueRow = enqueueSaga(saga, id, record, this.#context.runtime.clock.wallMs())
-    const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
+    const put: Operation = { kind: 'put', key: own.key, value: encode(withKeyTargets(record, keyTargets)) }
     const operations = [...leave(), ...queueRow, put, ...more]
     return (await this.#commit(own, operations, this.#inbox)) !== undefined
   }

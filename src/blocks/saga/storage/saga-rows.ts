@@ -11,9 +11,9 @@ import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
- * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`).
+ * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'log' | 'run'
+type Part = 'end' | 'fan' | 'in' | 'log' | 'run' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -32,6 +32,14 @@ export type Phase = 'done' | 'running' | 'stuck' | 'undoing' | 'undone'
 
 /** The stored state of a saga. While a worker has claimed the saga, only that worker writes it. */
 export interface RunRecord {
+  /** Distinguishes this run from others with the same id. Absent in runs that an earlier release started. */
+  readonly runId?: string
+  /** Whether idempotency records of an earlier run with this id may exist. */
+  readonly isIdReused?: true
+  /** Where steps have passed their keys: kinds of call, and row prefixes (`+…`) of jobs and sagas. */
+  readonly keyTargets?: readonly string[]
+  /** Set once no compensation can be in flight that an earlier release began, with unscoped keys. */
+  readonly scopesUndo?: true
   readonly version: number
   readonly phase: Phase
   readonly startedAt: number
@@ -57,13 +65,25 @@ export interface RunRecord {
   readonly endedAt?: number
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
-  /**
-   * When replays of the saga began to fail, and how many have failed. A replay fails if the saga function throws before
-   * it has called all recorded steps.
-   */
-  readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
+  /** When replays of the saga began to fail, how many have failed, why, and whether it was reported as stuck. */
+  readonly replayFailures?:
+    | {
+        readonly sinceMs: number
+        readonly count: number
+        readonly reason?: string
+        readonly isStuck?: boolean
+      }
+    | undefined
+  /** The steps, by `order`, at which the function last waited. Until one of them returns, it runs code that has succeeded. */
+  readonly frontier?:
+    | { readonly generation: number | undefined; readonly orders: readonly number[] }
+    | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
+  /** The same saga, which may compensate this one. Unlike `parent`, it stays after the end was reported. */
+  readonly owner?: Parent | undefined
+  /** Whether the retention has passed, and the saga is kept only for its owner. */
+  readonly isHeld?: boolean | undefined
   /** How many times the saga has restarted with `steps.continueAsNew`. */
   readonly generation?: number | undefined
   /** Whether the journal still has steps from before the last `continueAsNew`. The next worker deletes them first. */
@@ -75,6 +95,8 @@ export interface RunRecord {
 export interface Parent {
   readonly saga: string
   readonly id: string
+  /** See `identityOf`. Absent if an earlier release started the child. */
+  readonly identity?: string
   /** The step of the parent that started this saga. */
   readonly step: string
   readonly generation?: number | undefined
@@ -132,6 +154,12 @@ export interface StepRecord {
    */
   readonly takenFrom?: readonly string[]
   readonly jobs?: JobsRecord
+  /** The child saga of `steps.call`. */
+  readonly child?: { readonly saga: string; readonly id: string }
+  /** Every use of the step's key in a call of Dure, as target and key. Absent if they are not all known. */
+  readonly keyUses?: readonly string[] | undefined
+  /** Whether an attempt has begun and not ended. Recorded only once a worker has lost its claim at this step. */
+  readonly isAttempting?: boolean | undefined
 }
 
 /** The part of a step's record that `steps.jobs` adds. */
@@ -160,6 +188,8 @@ export interface Failure {
   readonly details?: ErrorDetails | undefined
 }
 
+export const identityOf = ({ runId, startedAt }: RunRecord): string => runId ?? `${startedAt}`
+
 export function checkSagaId(id: string): void {
   checkKeyPart(
     'the id of a saga',
@@ -183,10 +213,10 @@ function checkKeyPart(what: string, part: string, bytesMax: number, advice: stri
 }
 
 /** Returns the key unchanged if it fits. A longer key is truncated, and ends with a hash of the whole key. */
-export function fitKey(key: string): string {
-  if (key.length <= KEY_CHARACTERS_MAX) return key
+export function fitKey(key: string, charactersMax: number = KEY_CHARACTERS_MAX): string {
+  if (key.length <= charactersMax) return key
   const hash = createHash('sha256').update(key).digest('hex').slice(0, 32)
-  return `${key.slice(0, KEY_CHARACTERS_MAX - hash.length - 1).toWellFormed()}~${hash}`
+  return `${key.slice(0, charactersMax - hash.length - 1).toWellFormed()}~${hash}`
 }
 
 /**
@@ -224,10 +254,7 @@ export const logRange = (saga: string, id: string): KeyRange => prefixRange(rowK
 
 export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 
-/**
- * The suffix in the name of the queue that holds stuck sagas. No worker reads that queue; it exists so that they can be
- * counted.
- */
+/** The suffix in the name of the queue that holds stuck sagas. No worker claims them. */
 const STUCK = 'stuck'
 
 /**
@@ -238,6 +265,11 @@ export const queueOf = (saga: string, version: number): string => `+${saga}:${ve
 
 /** Ended sagas of all versions wait in this queue until they are removed. */
 export const endedQueueOf = (saga: string): string => `+${saga}:ended`
+
+export const stuckQueueOf = (saga: string): string => `+${saga}:${STUCK}`
+
+/** The markers of used ids wait in this queue for their next check. */
+export const usedIdQueueOf = (saga: string): string => `${endedQueueOf(saga)}:ids`
 
 /** Parses the name of a queue of open sagas. Returns undefined for any other queue. */
 export function parseQueueName(
@@ -258,7 +290,7 @@ export function jobOfSaga(
 ): { readonly queue: string; readonly job: JobContent } {
   const job = { id, addedAt: Math.ceil(nowMs), begun: 0, priority: 0, dueAt, data: new Uint8Array() }
   if (phase === 'done' || phase === 'undone') return { queue: endedQueueOf(saga), job }
-  if (phase === 'stuck') return { queue: `+${saga}:${STUCK}`, job }
+  if (phase === 'stuck') return { queue: stuckQueueOf(saga), job }
   return { queue: queueOf(saga, version), job: { ...job, group, order } }
 }
 

@@ -11,6 +11,7 @@ import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {
   enqueueSaga,
+  identityOf,
   jobOfSaga,
   type RunRecord,
   readRun,
@@ -21,6 +22,11 @@ import {
 
 /** Limits the retries after conflicts with concurrent updates. */
 const ATTEMPTS_MAX = 100
+
+export interface RunCall extends CallOptions {
+  /** Restricts the call to one run (see `identityOf`). Another run with the same id then counts as absent. */
+  readonly identity?: string | undefined
+}
 
 /** The state of a saga, as read by a process that has not claimed it. */
 interface Snapshot {
@@ -54,7 +60,7 @@ async function updateSaga<Value>(
   { store, runtime }: BlockContext,
   saga: string,
   id: string,
-  options: CallOptions | undefined,
+  { identity, ...options }: RunCall = {},
   decide: Decide<Value>,
   commit: Commit = async (changes) => (await store.commit(changes, options)).committed,
 ): Promise<Value | undefined> {
@@ -63,6 +69,7 @@ async function updateSaga<Value>(
     const stored = await store.get(runKey, options)
     if (!stored.exists) return undefined
     const run = readRun(stored, `the saga ${saga}/${id}`)
+    if (identity !== undefined && identity !== identityOf(run)) return undefined
     const { queue, job } = jobOfSaga(saga, id, run, 0)
     const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
     const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
@@ -123,7 +130,7 @@ export async function sendMessage(
     generation,
     commit,
     ...call
-  }: CallOptions & {
+  }: RunCall & {
     readonly key: string | undefined
     readonly hasTimestamp?: boolean
     readonly generation?: number
@@ -159,11 +166,17 @@ export async function cancelSaga(
   saga: string,
   id: string,
   reason: string,
-  call?: CallOptions,
+  call?: RunCall,
 ): Promise<boolean> {
   const isCancelled = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
     const { phase, stuck, endedAt: _, ...rest } = run
-    const undoing: RunRecord = { ...rest, phase: 'undoing', error: reason }
+    const undoing: RunRecord = {
+      ...rest,
+      phase: 'undoing',
+      error: reason,
+      scopesUndo: true,
+      replayFailures: undefined,
+    }
     switch (phase) {
       case 'running':
         return [{ inbox: { ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
@@ -186,13 +199,31 @@ export async function retrySaga(
   context: BlockContext,
   saga: string,
   id: string,
-  call?: CallOptions,
+  call?: RunCall,
 ): Promise<boolean> {
   const isRetried = await updateSaga(context, saga, id, call, ({ run }) => [
     resumed(context, run),
     run.phase === 'stuck',
   ])
   return isRetried ?? false
+}
+
+/** Lets the workers try again to replay a stuck saga, because the code may have changed. */
+export async function replayAgain(context: BlockContext, saga: string, id: string): Promise<void> {
+  await updateSaga(context, saga, id, {}, ({ run: { stuck, ...run } }) => [
+    stuck && run.dueAt <= context.runtime.clock.wallMs()
+      ? { run: { ...run, phase: stuck.phase } }
+      : undefined,
+    undefined,
+  ])
+}
+
+/** Makes a child saga due for removal, if it was kept only for its parent. */
+export async function releaseChild(context: BlockContext, saga: string, id: string): Promise<void> {
+  await updateSaga(context, saga, id, {}, ({ run, isClaimed }) => [
+    run.isHeld && run.endedAt !== undefined && !isClaimed ? { run } : undefined,
+    undefined,
+  ])
 }
 
 /**
@@ -205,11 +236,11 @@ export async function skipStep(
   id: string,
   step: string,
   result: unknown,
-  call?: CallOptions,
+  call?: RunCall,
 ): Promise<boolean> {
   const key = rowKey(saga, 'log', id, step)
   const isSkipped = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
-    const stored = await context.store.get(key, call)
+    const stored = await context.store.get(key, { signal: call?.signal, timeoutMs: call?.timeoutMs })
     if (!stored.exists || run.hasStaleSteps || run.phase === 'done' || run.phase === 'undone')
       return [undefined, false]
     if (isClaimed) {
@@ -236,7 +267,9 @@ export async function skipStep(
 function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: RunRecord } | undefined {
   const { stuck, ...rest } = run
   if (stuck === undefined) return undefined
-  return { run: { ...rest, phase: stuck.phase, retriedAt: runtime.clock.wallMs() } }
+  return {
+    run: { ...rest, phase: stuck.phase, replayFailures: undefined, retriedAt: runtime.clock.wallMs() },
+  }
 }
 
 const beingRemoved = (saga: string, id: string): DureError =>

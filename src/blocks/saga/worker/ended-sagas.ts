@@ -1,35 +1,41 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { type BlockContext, pause, pollTimers } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { withoutRepeats } from '../../queue/job-moves.ts'
-import { decodeJob, encodeJob, partRange } from '../../queue/job-rows.ts'
+import { decodeJob, encodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
 import { deleteFanOuts } from '../storage/fan-out.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import {
   endedQueueOf,
   enqueueSaga,
   fitKey,
+  identityOf,
   logRange,
+  NEVER,
   type Parent,
   type RunRecord,
   readEnd,
   readRun,
   readStep,
   rowKey,
+  type StepRecord,
+  stuckQueueOf,
+  usedIdQueueOf,
 } from '../storage/saga-rows.ts'
-import { sendMessage } from '../storage/update-saga.ts'
+import { releaseChild, replayAgain, sendMessage } from '../storage/update-saga.ts'
+import { markUsedId, nextCheck } from '../storage/used-id.ts'
 import { SagaTask } from './saga-task.ts'
 
 /**
  * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
- * four other rows: result, inbox, state and queue row.
+ * result, inbox, state and queue row, and for the marker of its id.
  */
-const ROWS_PER_COMMIT = limits.commitOperationsMax - 4
+const ROWS_PER_COMMIT = limits.commitOperationsMax - 8
 /**
  * The largest outcome of a child saga that is sent to its parent in a message. The parent reads a larger one from the
  * child's `end` row.
@@ -40,16 +46,14 @@ const MESSAGE_BYTES_MAX = 1_000
  * other processes.
  */
 const SCAN_INTERVAL_MS = 10_000
+/** The longest interval between two checks whether a parent still needs its child. */
+const HOLD_MS_MAX = 24 * 60 * 60_000
 const REPORTED_MAX = 100_000
 
-/** An ended saga, with the key and version of its queue row. */
-interface EndedSaga extends Comparison {
-  readonly id: string
-}
-
 /**
- * Notifies the parents of ended sagas, and removes ended sagas after their retention. Any worker may do this without
- * claiming the saga, because each commit is conditional on the version of the saga's queue row.
+ * Notifies the parents of ended sagas, removes ended sagas after their retention, and resumes sagas that are stuck in a
+ * replay. Any worker may do this without claiming the saga, because each commit is conditional on the version of the
+ * saga's queue row.
  */
 export class EndedSagas {
   readonly #context: BlockContext
@@ -77,7 +81,11 @@ export class EndedSagas {
     signal.addEventListener('abort', () => this.wake(), { once: true })
     return this.#task.loop(signal, async () => {
       this.#waiting = new AbortController()
-      const dueInMs = await this.#scan()
+      const dueInMs = Math.min(
+        await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job)),
+        await this.#scan(stuckQueueOf(this.#saga), ({ id }) => replayAgain(this.#context, this.#saga, id)),
+        await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkUsedId(job)),
+      )
       this.#task.succeeded()
       // Jitter keeps the processes from scanning at the same time.
       await pause(
@@ -94,16 +102,17 @@ export class EndedSagas {
   }
 
   /**
-   * Processes all ended sagas that are due, and returns the milliseconds until the next saga is due. An error in one
+   * Processes the due sagas of a queue, and returns the milliseconds until the next one is due. An error in one
    * saga does not block the others.
    */
-  async #scan(): Promise<number> {
+  async #scan(queue: string, process: (job: StoredJob) => Promise<void>): Promise<number> {
     const { store, runtime } = this.#context
-    for await (const row of store.range(partRange(endedQueueOf(this.#saga), 'job'), { pageSize: 100 })) {
+    for await (const row of store.range(partRange(queue, 'job'), { pageSize: 100 })) {
       try {
-        const { id, dueAt, key, version } = decodeJob(row)
-        if (dueAt > runtime.clock.wallMs()) return dueAt - runtime.clock.wallMs()
-        await this.#process({ id, key, version })
+        const job = decodeJob(row)
+        if (job.dueAt === NEVER) break
+        if (job.dueAt > runtime.clock.wallMs()) return job.dueAt - runtime.clock.wallMs()
+        await process(job)
       } catch (error) {
         if (hasCode(error, 'closed') || (isTransient(error) && !hasCode(error, 'overloaded'))) throw error
         this.#report(text(row.key), error)
@@ -117,30 +126,36 @@ export class EndedSagas {
     if (this.#reported.size >= REPORTED_MAX) this.#reported.clear()
     this.#reported.add(key)
     const where = `saga ${this.#saga}/${key.split('\0').at(-1)}`
-    const summary = 'has ended, but cannot be removed or reported to its parent'
+    const summary = 'cannot be removed, resumed or reported to its parent'
     reportTrouble(this.#context, this.#onTrouble, { kind: 'failed', where, error, summary })
   }
 
-  async #process(ended: EndedSaga): Promise<void> {
+  async #process(ended: StoredJob): Promise<void> {
     const { store, runtime } = this.#context
     const saga = this.#saga
     const { id, key, version } = ended
     const [stored, end] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'end', id)])
     const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
-    if (run?.parent === undefined || !end!.exists) return this.#remove(ended)
+    const owner = run?.owner ?? run?.parent
+    if (run === undefined || owner === undefined || !end!.exists) return this.#remove(ended, run)
     const { parent, ...rest } = run
-    const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
-    const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
-    const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
-    // The idempotency key deduplicates a repeated notification.
-    await sendMessage(this.#context, parent.saga, parent.id, message, {
-      key: fitKey(`${saga}/${id}`),
-      generation: parent.generation ?? 0,
-    })
-    const isReceived = isSmall || (await this.#hasReceived(parent))
-    const next: RunRecord = isReceived
-      ? { ...rest, dueAt: run.endedAt! + this.#keepMs }
-      : { ...run, dueAt: Math.ceil(runtime.clock.wallMs() + SCAN_INTERVAL_MS) }
+    const nowMs = Math.ceil(runtime.clock.wallMs())
+    let next: RunRecord = { ...rest, owner, dueAt: run.endedAt! + this.#keepMs }
+    if (parent !== undefined) {
+      const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
+      const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
+      const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
+      // The idempotency key deduplicates a repeated notification.
+      await sendMessage(this.#context, parent.saga, parent.id, message, {
+        key: fitKey(`${saga}/${id}`),
+        identity: parent.identity,
+        generation: parent.generation ?? 0,
+      })
+    } else if (await this.#canCompensate(owner)) {
+      // The parent releases its children when it is removed. These checks cover a crash then, and `continueAsNew`.
+      const delayMs = Math.min(Math.max(nowMs - run.endedAt!, SCAN_INTERVAL_MS), HOLD_MS_MAX)
+      next = { ...next, isHeld: true, dueAt: nowMs + delayMs }
+    } else return this.#remove(ended, run)
     await store.commit({
       comparisons: [
         { key, version },
@@ -153,30 +168,41 @@ export class EndedSagas {
     })
   }
 
-  /** Whether the parent has stored the child's result, or no longer needs it. */
-  async #hasReceived({ saga, id, step, generation }: Parent): Promise<boolean> {
+  async #checkUsedId({ id, key, version, data }: StoredJob): Promise<void> {
+    const check = await nextCheck(this.#context, this.#saga, id, JSON.parse(text(data)))
+    const remove: Operation = { kind: 'delete', key: rowKey(this.#saga, 'used', id) }
+    const operations: Operation[] = [{ kind: 'delete', key }, ...(check ?? [remove])]
+    await this.#context.store.commit({ comparisons: [{ key, version }], operations })
+  }
+
+  /** Whether the parent may still compensate its child. Until then, it may also read the child's result. */
+  async #canCompensate({ saga, id, identity, step, generation }: Parent): Promise<boolean> {
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
     const [run, record] = await getMany(this.#context.store, keys)
-    if (!run!.exists || !record!.exists) return true
-    const { phase, stuck, generation: current } = readRun(run!, `the saga ${saga}/${id}`)
-    if (current !== generation) return true
-    const mayNeedIt = phase === 'running' || stuck?.phase === 'running'
-    return !mayNeedIt || readStep(record!, `the step ${step}`).end !== undefined
+    if (!run!.exists || !record!.exists) return false
+    const parent = readRun(run!, `the saga ${saga}/${id}`)
+    const isSameRun = identity === undefined || identity === identityOf(parent)
+    return (
+      isSameRun && parent.generation === generation && readStep(record!, `the step ${step}`).undo === 'asked'
+    )
   }
 
   /**
    * Deletes all rows of an ended saga. Its queue row goes last, so that another process can find the saga and finish an
    * interrupted removal.
    */
-  async #remove({ id, key, version }: EndedSaga): Promise<void> {
+  async #remove({ id, key, version }: StoredJob, run: RunRecord | undefined): Promise<void> {
     const { store } = this.#context
     const steps: Operation[] = []
+    const children: NonNullable<StepRecord['child']>[] = []
     let mayHaveFanOuts = false
     for await (const row of store.range(logRange(this.#saga, id))) {
       steps.push({ kind: 'delete', key: row.key })
       // Detect `steps.jobs` steps, which have additional rows to delete. Search the raw text instead of parsing it, so
       // that a malformed row does not stop the removal.
       mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
+      const child = childOf(row)
+      if (child !== undefined) children.push(child)
     }
     let queueRow = { key, version }
     if (steps.length > ROWS_PER_COMMIT || mayHaveFanOuts) {
@@ -197,6 +223,17 @@ export class EndedSagas {
     }
     const rows = (['end', 'in', 'run'] as const).map((part) => rowKey(this.#saga, part, id))
     const operations = [...steps, ...[...rows, key].map((each): Operation => ({ kind: 'delete', key: each }))]
-    await store.commit({ comparisons: [queueRow], operations })
+    if (run !== undefined) operations.push(...(await markUsedId(this.#context, this.#saga, id, run)))
+    if (!(await store.commit({ comparisons: [queueRow], operations })).committed) return
+    for (const child of children) await releaseChild(this.#context, child.saga, child.id)
+  }
+}
+
+function childOf(row: { readonly value: Uint8Array }): StepRecord['child'] {
+  try {
+    return (JSON.parse(text(row.value)) as StepRecord).child
+  } catch {
+    // A malformed row must not stop the removal. Its child is removed at its own next check.
+    return undefined
   }
 }

@@ -1,3 +1,4 @@
+import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
@@ -10,6 +11,7 @@ import { logOf } from '../../core/monitor.ts'
 import type { Job } from '../../queue/job-handler.ts'
 import type { ClaimedSaga } from '../storage/journal.ts'
 import { enqueueSaga, readRun, rowKey } from '../storage/saga-rows.ts'
+import { withKeyTargets } from '../storage/used-id.ts'
 
 export const LOSS_CAUSES =
   'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
@@ -23,6 +25,9 @@ export class SagaClaim implements ClaimedSaga {
   readonly id: string
   readonly claim: Comparison
   readonly task: BackgroundTask
+  readonly isRecovered: boolean
+  readonly graceMs: number
+  readonly keyTargets = new Set<string>()
   readonly #context: BlockContext
   readonly #job: Job<unknown>
   readonly #controller = new AbortController()
@@ -32,10 +37,19 @@ export class SagaClaim implements ClaimedSaga {
   #isReleasing = false
   readonly #onLost = (): void => this.#controller.abort(this.#job.signal.reason)
 
-  constructor(context: BlockContext, saga: string, job: Job<unknown>, task: BackgroundTask) {
+  constructor(
+    context: BlockContext,
+    { name, graceMs }: { readonly name: string; readonly graceMs: number },
+    job: Job<unknown>,
+    task: BackgroundTask,
+  ) {
     this.#context = context
     this.#job = job
-    this.saga = saga
+    this.saga = name
+    this.graceMs = graceMs
+    this.isRecovered = job.attempt > 1
+    // The lost attempt may have passed its key to any call.
+    if (this.isRecovered) this.keyTargets.add('unknown')
     this.id = job.id
     this.claim = comparisonsOf(job, context.store)[0]!
     this.task = task
@@ -98,7 +112,7 @@ export class SagaClaim implements ClaimedSaga {
 
   /**
    * Returns the saga to its queue. The saga's state row is read from the store, because an in-flight journal write
-   * could make the in-memory copy stale. The row is written back unchanged to bump its version, which invalidates the
+   * could make the in-memory copy stale. The row is written back to bump its version, which invalidates the
    * journals that other workers have cached.
    */
   async #enqueue(): Promise<void> {
@@ -116,7 +130,7 @@ export class SagaClaim implements ClaimedSaga {
         operations: [
           ...this.leave(),
           ...enqueueSaga(saga, id, run, runtime.clock.wallMs()),
-          { kind: 'put', key, value: stored.value },
+          { kind: 'put', key, value: utf8(JSON.stringify(withKeyTargets(run, this.keyTargets))) },
         ],
       })
       if (result.committed || result.found[0] !== claim.version) return

@@ -9,17 +9,12 @@ import { errorText } from '../../core/error-text.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import { retry } from '../../core/retry.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Job } from '../../queue/job-handler.ts'
 import type { Worker } from '../../queue/worker.ts'
 import { Execution } from '../execution/execution.ts'
 import type { Outcome } from '../execution/in-flight.ts'
-import {
-  describeReplayFailure,
-  isRetried,
-  originOf,
-  type ReplayFailure,
-  retryReplay,
-} from '../execution/replay-failure.ts'
+import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
 import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import { asJob, type SagaStart } from '../start.ts'
 import { compensateSteps, missingCompensation, stepsToCompensate } from '../step/compensation.ts'
@@ -32,7 +27,7 @@ import { type ClaimedSaga, Journal } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
-import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
+import { NEVER, type RunRecord, readRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
@@ -40,6 +35,7 @@ import { JobCollector } from './job-collector.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { LOSS_CAUSES, SagaClaim } from './saga-claim.ts'
 import { SagaTask } from './saga-task.ts'
+import { StuckSagas } from './stuck-sagas.ts'
 
 /**
  * How many workers in a row may lose their claim on a saga before it is marked as stuck. The saga itself may be what
@@ -61,7 +57,8 @@ export interface SagaDefinition {
   readonly keepMs: number
   /** Whether the function is replayed after each step, to check that it is deterministic. */
   readonly replaysEachStep: boolean
-  /** The saga function. `input` is parsed JSON, to which no schema has been applied yet. */
+  readonly graceMs: number
+  readonly schema: StandardSchema<unknown> | undefined
   readonly body: (steps: Steps, input: unknown) => unknown
   readonly encodeInput: ExecutionOptions['encodeInput']
   readonly onTrouble: OnTrouble | undefined
@@ -72,6 +69,7 @@ export class SagaRunner {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
   readonly #ended: EndedSagas
+  readonly #stuck: StuckSagas
   /** The current executions, by saga id. */
   readonly #running = new Map<string, Execution>()
   readonly #eagerStarts = new Map<string, EagerStart>()
@@ -87,6 +85,8 @@ export class SagaRunner {
     this.#context = context
     this.#definition = definition
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
+    this.#stuck = new StuckSagas(context, definition)
+    this.#closing.signal.addEventListener('abort', () => this.#stuck.clearHealth())
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(this.#closing.signal)
     // `#listen` resolves when the store is closed. At that point, stop the periodic scan for ended sagas too, so that
@@ -134,8 +134,9 @@ export class SagaRunner {
    * Returns a promise that resolves when this worker releases the saga (see `EagerStart.released`). Undefined unless
    * the saga was claimed by `start` and still runs in this worker.
    */
-  released(id: string): EagerStart['released'] {
-    return this.#eagerStarts.get(id)?.released
+  released(id: string, run: RunRecord): EagerStart['released'] {
+    const eager = this.#eagerStarts.get(id)
+    return eager?.run === run ? eager.released : undefined
   }
 
   #forget(id: string, eager: EagerStart): void {
@@ -177,7 +178,7 @@ export class SagaRunner {
 
   /** Runs a claimed saga. This is the handler of the job worker, which frees the concurrency slot when it resolves. */
   run(job: Job<unknown>): Promise<void> {
-    const claimed = new SagaClaim(this.#context, this.#definition.name, job, this.#writing)
+    const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing)
     this.#claims.set(claimed, claimed)
     void claimed.ended.then(() => this.#claims.delete(claimed))
     if (this.#releaseReason !== undefined) void claimed.release(this.#releaseReason)
@@ -232,14 +233,14 @@ export class SagaRunner {
       if (journal === undefined)
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
-      if (attempt > LOST_CLAIMS_MAX) while (!(await this.#markStuck(journal, reason)));
+      if (attempt > LOST_CLAIMS_MAX) while (!(await this.#stuck.awaitOperator(journal, reason)));
       // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.
       else while (!(await this.#runOnce(journal)));
     } catch (error) {
       const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
       if (isStoreError || claimed.signal.aborted) throw error
       await markStuck(this.#context, claimed, error)
-      this.#reportStuck(claimed.id, errorText(error), error)
+      this.#stuck.report(claimed.id, errorText(error), error)
     }
   }
 
@@ -251,11 +252,11 @@ export class SagaRunner {
     const recorded = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
     const execution = this.#newExecution(journal, {
       isStepwise: replaysEachStep,
-      isRetried: (error) => isRetried(error, journal.run, replaysEachStep),
+      isRetried: (error) => !replaysEachStep || originOf(error) === 'transient',
     })
     let outcome = await this.#execute(execution, journal)
     if (outcome.kind === 'waits' && execution.replayFailure)
-      return this.#retry(journal, execution.replayFailure)
+      return this.#stuck.retryReplay(journal, execution.replayFailure)
     if (replaysEachStep) outcome = await this.#checkDeterminism(journal, execution, recorded, outcome)
     switch (outcome.kind) {
       case 'lost':
@@ -263,7 +264,12 @@ export class SagaRunner {
       case 'waits':
         if (replaysEachStep && !this.#isStopped && outcome.untilMs <= this.#context.runtime.clock.wallMs())
           return false
-        return this.#suspend(journal, outcome)
+        // A worker that is stopping suspends the function wherever it is, which says nothing about where it must wait.
+        return this.#suspend(
+          journal,
+          { ...outcome, untilMs: Math.min(outcome.untilMs, execution.reofferAtMs) },
+          this.#isStopped ? journal.run.frontier : execution.nextFrontier(outcome.for),
+        )
       case 'returned':
         return this.#complete(journal, execution, outcome.result as Returned | Continuation)
       case 'threw':
@@ -272,18 +278,12 @@ export class SagaRunner {
     }
   }
 
-  #retry(journal: Journal, failure: ReplayFailure): Promise<boolean> {
-    const run = retryReplay(this.#context, journal, failure)
-    return run === undefined
-      ? this.#markStuck(journal, describeReplayFailure(failure), failure.error)
-      : journal.release(run)
-  }
-
   async #beginCompensation(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
     const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
     await journal.writeRun({
       ...journal.run,
       phase: 'undoing',
+      scopesUndo: true,
       error: errorText(error),
       errorDetails: details,
       replayFailures: undefined,
@@ -347,10 +347,13 @@ export class SagaRunner {
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () =>
       this.#claims.get(journal.claimed)?.freeSlot(),
     )
+    const { body, schema } = this.#definition
+    const run = (steps: Steps): unknown =>
+      schema === undefined
+        ? body(steps, input)
+        : execution.readInput(schema, input).then((read) => body(steps, read))
     const outcome = await execution.run((steps) =>
-      whenReturned(this.#definition.body(steps, input), (result) =>
-        encodeReturned(this.#context, saga, result),
-      ),
+      whenReturned(run(steps), (result) => encodeReturned(this.#context, saga, result)),
     )
     stopWatching()
     if (this.#running.get(id) === execution) this.#running.delete(id)
@@ -397,8 +400,9 @@ export class SagaRunner {
     const forgotten = stepsToCompensate(journal).find(
       ([name, { inside }]) => inside === undefined && execution.compensations.get(name) === undefined,
     )
-    if (forgotten !== undefined) return this.#markStuck(journal, missingCompensation(...forgotten))
-    if ('error' in returned) return this.#markStuck(journal, errorText(returned.error), returned.error)
+    if (forgotten !== undefined) return this.#stuck.awaitCode(journal, missingCompensation(...forgotten))
+    if ('error' in returned)
+      return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)
     if ('nextInput' in returned) return startNextGeneration(this.#context, journal, returned.nextInput)
     return this.#end(journal, 'done', utf8(returned.json))
   }
@@ -414,15 +418,19 @@ export class SagaRunner {
     const { compensations, failed }: Replayed =
       isEnough && execution !== undefined ? execution : await this.#replay(journal)
     const undone = await compensateSteps(this.#context, journal, compensations)
-    if (undone.kind === 'stuck' && failed !== undefined && !compensations.has(undone.step)) {
+    if (
+      undone.kind === 'stuck' &&
+      !compensations.get(undone.step) &&
+      !journal.steps.get(undone.step)!.inside
+    ) {
+      if (failed === undefined || compensations.has(undone.step) || originOf(failed.error) === 'step')
+        return this.#stuck.awaitCode(journal, undone.reason)
       const failure = { error: failed.error, step: undone.step }
-      const origin = originOf(failure.error)
-      const isNested = journal.steps.get(undone.step)?.inside !== undefined
-      if (!isNested && origin === 'transient') return this.#retry(journal, failure)
-      if (!isNested && origin === 'unknown')
-        return this.#markStuck(journal, describeReplayFailure(failure), failure.error)
+      return originOf(failed.error) === 'transient'
+        ? this.#stuck.retryReplay(journal, failure)
+        : this.#stuck.awaitCode(journal, describeReplayFailure(failure), failed.error)
     }
-    if (undone.kind === 'stuck') return this.#markStuck(journal, undone.reason, undone.error)
+    if (undone.kind === 'stuck') return this.#stuck.awaitOperator(journal, undone.reason, undone.error)
     if (undone.kind === 'waits') return this.#suspend(journal, undone)
     const { error, errorDetails: details } = journal.run
     return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
@@ -431,44 +439,21 @@ export class SagaRunner {
   async #suspend(
     journal: Journal,
     waits: { readonly untilMs: number; readonly for: readonly string[] },
+    frontier = journal.run.frontier,
   ): Promise<boolean> {
     const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
-    const isReleased = await journal.release({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
+    const isReleased = await journal.release({
+      ...journal.run,
+      dueAt,
+      waitsFor,
+      frontier,
+      replayFailures: undefined,
+    })
     // Cache the journal only if the saga has a due time. A saga without one can be woken only by a write of its state
     // row, which would invalidate the cached journal anyway.
     if (isReleased && dueAt !== NEVER) this.#journals.keep(journal.claimed.id, journal.snapshot())
     return isReleased
-  }
-
-  async #markStuck(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
-    const { run, claimed } = journal
-    const phase = run.phase === 'undoing' ? 'undoing' : 'running'
-    const isReleased = await journal.release({
-      ...run,
-      phase: 'stuck',
-      stuck: {
-        phase,
-        reason,
-        errorDetails: cause === undefined ? undefined : errorDetails(cause, this.#context.runtime),
-      },
-      dueAt: NEVER,
-    })
-    if (isReleased) this.#reportStuck(claimed.id, reason, cause)
-    return isReleased
-  }
-
-  #reportStuck(id: string, reason: string, cause: unknown): void {
-    const { name, onTrouble } = this.#definition
-    const fields = cause === undefined ? {} : { err: cause }
-    const summary = 'is stuck until an operator retries, skips or cancels it'
-    reportTrouble(this.#context, onTrouble, {
-      kind: 'stuck',
-      where: `saga ${name}/${id}`,
-      error: reason,
-      summary,
-      fields,
-    })
   }
 
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
@@ -480,7 +465,9 @@ export class SagaRunner {
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)
     eager?.ending()
-    const isReleased = await journal.release({ ...run, phase, endedAt, dueAt }, [put])
+    const isReleased = await journal.release({ ...run, phase, endedAt, dueAt, replayFailures: undefined }, [
+      put,
+    ])
     if (isReleased) eager?.ended(end)
     if (isReleased && run.parent !== undefined) this.#ended.wake()
     return isReleased

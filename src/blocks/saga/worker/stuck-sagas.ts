@@ -1,0 +1,111 @@
+import { errorDetails } from '../../../foundation/error-details.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
+import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
+import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
+import type { Journal } from '../storage/journal.ts'
+import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
+import { SagaTask } from './saga-task.ts'
+
+/** How often a saga that is stuck in a replay is offered to the workers again. */
+const REPLAY_INTERVAL_MS = 60_000
+
+interface Definition {
+  readonly name: string
+  readonly onTrouble: OnTrouble | undefined
+}
+
+/** Releases and reports the sagas that this worker cannot continue. Methods return false if the inbox has changed. */
+export class StuckSagas {
+  readonly #context: BlockContext
+  readonly #definition: Definition
+  readonly #health: SagaTask
+  #healthTimer: Timer | undefined
+
+  constructor(context: BlockContext, definition: Definition) {
+    this.#context = context
+    this.#definition = definition
+    this.#health = new SagaTask(context, definition, 'replay its sagas')
+  }
+
+  /** Retries a failed replay with backoff. The saga is stuck after 5 attempts, or after a day of transient errors. */
+  retryReplay(journal: Journal, failure: ReplayFailure): Promise<boolean> {
+    const { run, claimed } = journal
+    const { runtime } = this.#context
+    const nowMs = runtime.clock.wallMs()
+    const { error, step = 'input' } = failure
+    const reason = describeReplayFailure(failure)
+    const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
+    const count = (run.replayFailures?.count ?? 0) + 1
+    const isExhausted =
+      originOf(error) === 'transient' ? nowMs - sinceMs >= SAGA_STUCK_AFTER_MS : count >= DEFAULT_ATTEMPTS
+    if (isExhausted || run.replayFailures?.isStuck) return this.awaitCode(journal, reason, error)
+    if (Number.isInteger(Math.log2(count))) {
+      const where = `saga ${claimed.saga}/${claimed.id}`
+      logOf(this.#context).warn(
+        { event: 'replay-retrying', where, step, attempt: count, err: error },
+        `${where}: will be retried after attempt ${count}, because ${reason}`,
+      )
+    }
+    const dueAt = Math.ceil(nowMs + retryDelayMs(runtime, count))
+    return journal.release({
+      ...run,
+      dueAt,
+      waitsFor: [`replay ${step}`],
+      replayFailures: { sinceMs, count, reason },
+    })
+  }
+
+  /** Marks a saga as stuck until a worker can replay it. It is reported once, however often the replay fails. */
+  async awaitCode(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
+    const { runtime } = this.#context
+    const nowMs = Math.ceil(runtime.clock.wallMs())
+    const { sinceMs = nowMs, count = 1, isStuck = false } = journal.run.replayFailures ?? {}
+    const replayFailures = { sinceMs, count, reason, isStuck: true }
+    const run = { ...this.#stuck(journal, reason, cause), dueAt: nowMs + REPLAY_INTERVAL_MS, replayFailures }
+    if (!(await journal.release(run))) return false
+    if (!isStuck) this.report(journal.claimed.id, reason, cause, 'a worker can replay it')
+    // Another worker may resume the saga, so this one is healthy again when its replays have stopped failing.
+    this.#health.degrade(reason)
+    monitorOf(this.#context).workers.add(this.#health)
+    this.#healthTimer?.cancel()
+    this.#healthTimer = runtime.timer(1.5 * REPLAY_INTERVAL_MS, () => this.clearHealth())
+    return true
+  }
+
+  async awaitOperator(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
+    const isReleased = await journal.release(this.#stuck(journal, reason, cause))
+    if (isReleased) this.report(journal.claimed.id, reason, cause)
+    return isReleased
+  }
+
+  report(
+    id: string,
+    reason: string,
+    cause: unknown,
+    until = 'an operator retries, skips or cancels it',
+  ): void {
+    const { name, onTrouble } = this.#definition
+    reportTrouble(this.#context, onTrouble, {
+      kind: 'stuck',
+      where: `saga ${name}/${id}`,
+      error: reason,
+      summary: `is stuck until ${until}`,
+      fields: cause === undefined ? {} : { err: cause },
+    })
+  }
+
+  clearHealth(): void {
+    this.#healthTimer?.cancel()
+    this.#health.restore()
+    this.#health.close()
+  }
+
+  #stuck({ run }: Journal, reason: string, cause: unknown): RunRecord {
+    const phase = run.phase === 'undoing' ? 'undoing' : 'running'
+    const details = cause === undefined ? undefined : errorDetails(cause, this.#context.runtime)
+    return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
+  }
+}
