@@ -41,6 +41,34 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
     return tx
   }
 
+  test.for(['a job', 'a key'])(
+    'a duplicate transaction that writes %s refuses to repeat its SQL',
+    async (what) => {
+      const dure = await openStore()
+      const transact = (tx: pg.Client) =>
+        dure.transact(
+          (own) => {
+            if (what === 'a job') own.add(dure.queue('receipts'), 750)
+            else own.put(dure.keyspace('receipts'), 'a', 750)
+            return 'billed'
+          },
+          { tx, idempotencyKey: 'bill' },
+        )
+      const ledger = newSchema()
+      const client = await connect(`create table ${ledger} (cents int)`)
+      const bill = async () => {
+        const tx = await connect(`begin; insert into ${ledger} values (750)`)
+        const outcome = await transact(tx).catch(({ code }) => code)
+        await tx.query(outcome === 'billed' ? 'commit' : 'rollback')
+        return outcome
+      }
+      expect((await Promise.all([bill(), bill()])).sort()).toEqual(['billed', 'not-unique'])
+      expect(await bill()).toBe('not-unique')
+      expect(await selectValue(client, `select count(*)::int from ${ledger}`)).toBe(1)
+      expect(await transact(await connect('begin'))).toBe('billed')
+    },
+  )
+
   describe("waiting for the store's lock", () => {
     test('concurrent transactions on one key all commit', async () => {
       const dure = await openStore()

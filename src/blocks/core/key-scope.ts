@@ -3,8 +3,11 @@ import { text } from '../../foundation/bytes.ts'
 
 /** Separates the idempotency records of a saga step from those of its compensation, and of other runs with its id. */
 export interface KeyScope {
-  /** Returns the key to store. `target` is a kind of call, or the prefix (`+…`) of the row that has the key as its id. */
-  use(target: string, key: string): string
+  /**
+   * Returns the key to store. `target` is a kind of call, or the prefix (`+…`) of the row that has the key as its id.
+   * `row` is a row that lists the key.
+   */
+  use(target: string, key: string, row?: string): string
   /** Returns the id under which `use` has stored a row. */
   find(target: string, id: string): string
 }
@@ -18,6 +21,10 @@ export const scopedKey = <Key extends string | undefined>(target: string, key: K
 /** Like `scopedKey`, for the id of a new job or saga. It stays in use while the row `rowPrefix + id` exists. */
 export const scopedId = (rowPrefix: Uint8Array, id: string): string =>
   keyScopes.getStore()?.use(text(rowPrefix), id) ?? id
+
+/** Like `scopedKey`, for a key that stays in use while the row `inbox` exists. */
+export const scopedMessageKey = (inbox: Uint8Array, key: string): string =>
+  keyScopes.getStore()?.use('message', key, text(inbox)) ?? key
 
 /** Returns the id of the job or saga that was created with `scopedId`. */
 export const resolvedId = (rowPrefix: Uint8Array, id: string): string =>

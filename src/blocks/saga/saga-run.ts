@@ -9,7 +9,7 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { scopedKey } from '../core/key-scope.ts'
+import { scopedMessageKey } from '../core/key-scope.ts'
 import { logOf } from '../core/monitor.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
 import { readSaga, type SagaState } from './inspect.ts'
@@ -121,7 +121,7 @@ export class SagaRun<Result = unknown> {
     const sent = newMessage(name, message, idempotencyKey)
     if (
       await sendMessage(this.#context, this.#saga, this.id, sent, {
-        key: scopedKey('message', idempotencyKey),
+        key: idempotencyKey && scopedMessageKey(rowKey(this.#saga, 'in', this.id), idempotencyKey),
         identity: this.#identity,
         hasTimestamp: true,
         ...call,

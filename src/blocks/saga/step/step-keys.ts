@@ -34,11 +34,13 @@ export class StepKeys implements KeyScope {
     return this.#uses.size <= USES_MAX ? [...this.#uses.keys()] : undefined
   }
 
-  use(target: string, key: string): string {
+  use(target: string, key: string, row?: string): string {
     const own = this.#ownKeyIn(key)
-    if (own === undefined) return this.#outer?.use(target, key) ?? key
+    if (own === undefined) return this.#outer?.use(target, key, row) ?? key
     const { run, steps, claimed } = this.#journal
-    claimed.keyTargets.add(target.startsWith('+') ? target + key.slice(0, key.indexOf(own)) + own : target)
+    claimed.keyTargets.add(
+      target.startsWith('+') ? target + key.slice(0, key.indexOf(own)) + own : (row ?? target),
+    )
     const mayRepeatStep =
       this.#phase === 'undo' &&
       own === this.key &&

@@ -94,9 +94,10 @@ async function updateSaga<Value>(
         dueAt: run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs,
       }
       operations.push({ kind: 'put', key: runKey, value: utf8(JSON.stringify(next)) })
-      operations.push(
-        ...withoutRepeats([...withdraw(runtime, queue, waiting!), ...enqueueSaga(saga, id, next, nowMs)]),
-      )
+      if (run.phase !== next.phase || run.dueAt !== next.dueAt)
+        operations.push(
+          ...withoutRepeats([...withdraw(runtime, queue, waiting!), ...enqueueSaga(saga, id, next, nowMs)]),
+        )
     }
     const comparisons = [
       { key: runKey, version: stored.version },

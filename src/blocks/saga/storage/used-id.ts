@@ -8,7 +8,7 @@ import { type RunRecord, rowKey, usedIdQueueOf } from './saga-rows.ts'
 // The idempotency records of a run's steps can outlive the run. For that long, a marker tells the next run with this
 // id to scope its keys (`step/step-keys.ts`).
 
-/** The retention of idempotency records, except for the ids of jobs and sagas. */
+/** The retention of idempotency records, except for the ids of jobs and sagas, and the keys of messages. */
 const DAY_MS = 24 * 60 * 60_000
 const TARGETS_MAX = 100
 
@@ -34,7 +34,7 @@ export async function markUsedId(
   return context.runtime.clock.wallMs() < run.endedAt! + 2 * DAY_MS ? [{ ...marker, ttlMs: DAY_MS }] : []
 }
 
-/** While a job or saga has one of the run's keys as its id, returns the writes that schedule another check in a day. */
+/** While a job or saga has one of the run's keys, returns the writes that schedule another check in a day. */
 export async function nextCheck(
   { store, runtime }: BlockContext,
   saga: string,
