@@ -98,6 +98,23 @@ test.for(['retry', 'cancel'] as const)(
   },
 )
 
+test.for([false, true])(
+  'a compensation skips steps that were added before it (result used: %s)',
+  async (isUsed) => {
+    await using app = await suspended()
+    await app.deploy(async (steps, embed) => {
+      const count = await steps.step('added', () => app.calls.push('added'), { undo: bug })
+      await steps.race('race', { sent: () => steps.receive('go'), late: () => steps.sleep('late', DAY) })
+      return isUsed && count > 0 ? 'counted' : good(steps, embed)
+    })
+    await app.run.cancel()
+    await app.dure.advance(30_000)
+    expect([(await app.run.state())?.state, ...app.calls]).toEqual(
+      isUsed ? ['stuck', 'embed'] : ['undone', 'embed', 'undo'],
+    )
+  },
+)
+
 const failing: Readonly<Record<string, Body>> = {
   'an error after the wait, although a step was removed': (steps, embed) =>
     embed()

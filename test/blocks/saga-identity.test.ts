@@ -57,7 +57,7 @@ const effects: Readonly<Record<string, (dure: TestDure) => Effect | Promise<Effe
   },
   'eventStore.decide'(dure) {
     const store = dure.eventStore<number, { type: 'added' }>('e', {
-      initial: () => 0,
+      initial: 0,
       evolve: (count) => count + 1,
     })
     return [
@@ -111,8 +111,9 @@ test.for(Object.keys(effects).flatMap((name) => [[name, 1] as const, [name, 2] a
       await dure.advance(MINUTE)
       await run.cancel()
       await dure.advance(MINUTE)
-      // The stand-in for a service never forgets a key, but a real one does after a day.
-      if (name !== 'service.fetch' || round < 2) expect(await count()).toBe(4 * (round + 1))
+      // The stand-ins for a service and for the store never forget a key, but real ones do within a day.
+      if (!['service.fetch', 'keyspace.put'].includes(name) || round < 2)
+        expect(await count()).toBe(4 * (round + 1))
       await dure.advance(pauseMs)
     }
     expect([...keys]).toEqual(['order/a/pay'])

@@ -275,15 +275,10 @@ export class Queue<Data, Result = void> {
         `the queue ${this.name} keeps no results`,
         'raise its keepMs to wait for the result of a job',
       )
+    const jobId = resolvedId(rowKey(this.name, 'used'), id)
     const shared = ++this.#resultWaiters > OWN_WATCHES_MAX ? this.#outcomeWatch : undefined
     try {
-      return await awaitResult<Result>(
-        this.#context,
-        this.name,
-        resolvedId(rowKey(this.name, 'used'), id),
-        options,
-        shared,
-      )
+      return await awaitResult<Result>(this.#context, this.name, jobId, options, shared)
     } finally {
       this.#resultWaiters--
     }

@@ -14,6 +14,7 @@ import { checkWriteAccess } from '../core/check-write-access.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { type Closable, closable, type Shutdown } from '../core/graceful-close.ts'
+import { DEFAULT_GRACE_MS } from '../core/handler-run.ts'
 import { resolvedId } from '../core/key-scope.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
@@ -35,7 +36,6 @@ import { SagaRunner } from './worker/saga-runner.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
-const GRACE_MS = 30_000
 /**
  * The attempt limit of the job worker that runs sagas. It is deliberately too high to reach, because `SagaRunner`
  * decides whether a saga is retried.
@@ -302,7 +302,7 @@ export class Saga<Input = unknown, Result = unknown> {
 
   #startWorker({
     concurrency = CONCURRENCY,
-    graceMs = GRACE_MS,
+    graceMs = DEFAULT_GRACE_MS,
     onTrouble,
     replayEachStep = false,
   }: SagaWorkOptions): Shutdown {

@@ -20,7 +20,7 @@ test.for([
         'did not end within 100 ms',
       )
       expect(calls).toEqual(expected)
-      expect(logger.events().includes('handler-abandoned')).toBe(graceMs === 1_000)
+      expect(logger.events().includes('handler-overrun')).toBe(graceMs === 1_000)
     }),
 )
 

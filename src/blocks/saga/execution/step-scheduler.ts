@@ -3,7 +3,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../step/compensation.ts'
-import { resultOf } from '../step/step-result.ts'
+import { missingResult, resultOf } from '../step/step-result.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { checkStepName, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
@@ -11,7 +11,7 @@ import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './c
 import { CompletionOrder, rankOf } from './completion-order.ts'
 import { InFlight, never } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
-import { type EventTime, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
+import { type EventTime, nextIteration, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
 import { blockedStep, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
 import { StepCalls } from './step-calls.ts'
 
@@ -20,6 +20,8 @@ const STEPS_MAX = 10_000
 export interface ExecutionOptions {
   /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
   readonly replayed?: readonly string[]
+  /** With `replayed`: steps that are not in the journal return at once, with a result that throws when it is used. */
+  readonly skipsAdded?: boolean
   /** Whether the run stops after each step, so that the saga function is replayed from the start for the next step. */
   readonly isStepwise?: boolean
   /**
@@ -42,6 +44,7 @@ export class StepScheduler {
   /** In a replay that only registers compensations: the steps whose compensations are still missing. */
   readonly #replayed: Set<string> | undefined
   readonly isStepwise: boolean
+  readonly skipsAdded: boolean
   readonly #isReplayed = withResolvers<void>()
   readonly inFlight: InFlight
   readonly calls: StepCalls
@@ -65,11 +68,12 @@ export class StepScheduler {
   constructor(
     context: BlockContext,
     journal: Journal,
-    { replayed, isStepwise = false, isRetried }: ExecutionOptions,
+    { replayed, isStepwise = false, skipsAdded = false, isRetried }: ExecutionOptions,
   ) {
     this.context = context
     this.journal = journal
     this.#replayed = replayed && new Set(replayed)
+    this.skipsAdded = skipsAdded
     this.isStepwise = isStepwise
     this.#isRetried = isRetried
     this.calls = new StepCalls(context, journal.claimed.saga, {
@@ -119,8 +123,10 @@ export class StepScheduler {
     this.wakeReceivers()
   }
 
-  track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
+  track<Result>(name: string, run: (call: PendingCall) => Promise<Result>, isRace = false): Promise<Result> {
     return this.calls.track(name, (call) => {
+      // An undecided race has no record, although its branches may have some.
+      if (this.skipsAdded && !isRace && !this.journal.steps.has(name)) return this.#skip<Result>(call)
       const { handler } = call.frame
       // A race branch that runs non-step code pauses the other branches. By calling a step it stops doing so, so check
       // whether the others can continue.
@@ -137,6 +143,13 @@ export class StepScheduler {
       this.#nested.set(name, { call, settled: Promise.allSettled([result]) })
       return result
     })
+  }
+
+  async #skip<Result>(call: PendingCall): Promise<Result> {
+    await nextIteration(this.context.runtime)
+    if (this.inFlight.isOver || hasLost(call.frame.branch)) return never()
+    this.register(call)
+    return missingResult(call.name) as Result
   }
 
   /**

@@ -119,7 +119,7 @@ async function awaitStopped(context: BlockContext, claimed: ClaimedSaga, running
   if (isOver.aborted) return
   const where = `saga ${claimed.saga}/${claimed.id}`
   logOf(context).warn(
-    { event: 'handler-abandoned', where },
+    { event: 'handler-overrun', where },
     `${where}: continues although a handler is still running ${claimed.graceMs} ms after its timeout: make it stop when its signal aborts, or raise graceMs`,
   )
 }

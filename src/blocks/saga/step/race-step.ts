@@ -10,7 +10,7 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
   name: string,
   functions: Branches,
 ): Promise<Winner<Branches>> {
-  return scheduler.track(name, async (call) => {
+  const run = async (call: PendingCall): Promise<Winner<Branches>> => {
     if (!scheduler.journal.steps.has(name)) checkRace(name, functions)
     const existing = scheduler.register(call)
     const winner = (existing?.end as { readonly result?: string } | undefined)?.result
@@ -29,7 +29,8 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     // race while the race waits for them.
     if (winner !== undefined) scheduler.completions.expect(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
-  })
+  }
+  return scheduler.track(name, run, true)
 }
 
 function runBranch(
@@ -75,6 +76,7 @@ async function decide(
       )
     }
   })
+  if (scheduler.skipsAdded) return
   const endedAt = scheduler.nowMs()
   const ended = { end: { result: race.winner }, endedAt, occurredAt: scheduler.timeline.clockMs || endedAt }
   scheduler.timeline.decided(!isRacing(call.frame.branch))

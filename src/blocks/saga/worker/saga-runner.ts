@@ -362,14 +362,16 @@ export class SagaRunner {
 
   /**
    * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
-   * stops the replay before that, it is returned as `failed`.
+   * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
+   * replay skips such steps.
    */
-  async #replay(journal: Journal): Promise<Replayed> {
+  async #replay(journal: Journal, skipsAdded = false): Promise<Replayed> {
     const needed = stepsToCompensate(journal)
       .filter(([, { inside }]) => inside === undefined)
       .map(([name]) => name)
     const execution = this.#newExecution(journal, {
       replayed: needed,
+      skipsAdded,
       isRetried: (error) => originOf(error) === 'transient',
     })
     if (needed.length === 0) return { compensations: execution.compensations }
@@ -385,7 +387,12 @@ export class SagaRunner {
     const { compensations } = execution
     const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
     if (failed !== undefined) return { compensations, failed }
-    if (!execution.isInLock) return { compensations }
+    if (!execution.isInLock) {
+      const isAtAddedStep =
+        needed.some((name) => !compensations.has(name)) &&
+        [...compensations.keys()].some((name) => !journal.steps.has(name))
+      return isAtAddedStep && !skipsAdded ? this.#replay(journal, true) : { compensations }
+    }
     return {
       compensations,
       failed: { error: new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`) },
@@ -465,9 +472,10 @@ export class SagaRunner {
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)
     eager?.ending()
-    const isReleased = await journal.release({ ...run, phase, endedAt, dueAt, replayFailures: undefined }, [
-      put,
-    ])
+    const isReleased = await journal.release(
+      { ...run, phase, endedAt, dueAt, isHeld: undefined, replayFailures: undefined },
+      [put],
+    )
     if (isReleased) eager?.ended(end)
     if (isReleased && run.parent !== undefined) this.#ended.wake()
     return isReleased
