@@ -1,4 +1,4 @@
-import type { DeadLetter } from '../blocks/queue/dead-letters.ts'
+import type { DeadLetter } from '../blocks/queue/dead-letter/dead-letters.ts'
 import type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
 import { topicNames } from '../blocks/topic/inspect.ts'
 import { outboxTopicNames } from '../blocks/topic/outbox-dead-letters.ts'

@@ -77,7 +77,7 @@ export { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/s
 export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
 export type { BatchHandler, BatchOutcomes, WorkManyOptions } from '../blocks/queue/batch-collector.ts'
-export type { DeadLetter, DeadLetterOptions } from '../blocks/queue/dead-letters.ts'
+export type { DeadLetter, DeadLetterOptions } from '../blocks/queue/dead-letter/dead-letters.ts'
 export type { Debounce } from '../blocks/queue/debounce.ts'
 export type { JobHandle } from '../blocks/queue/handle/job-handle.ts'
 export type { JobPhase, JobState } from '../blocks/queue/handle/job-state.ts'
@@ -87,13 +87,8 @@ export type { Job, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { FailedAttempt } from '../blocks/queue/job-rows.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
 export type { JobOptions } from '../blocks/queue/new-jobs.ts'
-export {
-  type AddedJob,
-  type AddManyOptions,
-  type AddOptions,
-  Queue,
-  type QueueOptions,
-} from '../blocks/queue/queue.ts'
+export { type AddedJob, Queue } from '../blocks/queue/queue.ts'
+export type { AddManyOptions, AddOptions, QueueOptions } from '../blocks/queue/queue-options.ts'
 export type { RemoteJobs } from '../blocks/queue/remote/remote-jobs.ts'
 export type {
   JobFailure,
@@ -172,7 +167,7 @@ export type {
   PrismaTransaction,
 } from '../blocks/transaction/open-transaction.ts'
 export type { TransactOptions } from '../blocks/transaction/transact.ts'
-export type { KeyspacePart, Tx, TxPutOptions } from '../blocks/transaction/tx.ts'
+export type { ConfirmOptions, KeyspacePart, Tx, TxPutOptions } from '../blocks/transaction/tx.ts'
 export type { KeyspaceSplit } from '../cluster/client/partitions/split-keyspace.ts'
 export type { BackedUpBlock, BackedUpKeyspace } from '../cluster/node/backup/backup-contents.ts'
 export type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'

@@ -44,6 +44,20 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     return rows[0].id
   }
 
+  test('jobs of one key that add_job and queue.add add in turns run in the order of the calls', async () => {
+    const client = await connect()
+    const queue = dure.queue<number>('in-turns', { perKey: { concurrency: 1 } })
+    await client.query('begin')
+    for (let at = 0; at < 100; at += 2) {
+      await addJob(client, { queue: queue.name, data: `${at}`, key: 'acme' })
+      await queue.add(at + 1, { key: 'acme', tx: client })
+    }
+    await client.query('commit')
+    const ran: number[] = []
+    await using _worker = await queue.work(({ data }) => void ran.push(data))
+    await expect.poll(() => ran, PATIENT).toEqual([...Array(100).keys()])
+  })
+
   const AWKWARD = '주문 "😀"\\\n'
   const cases = [undefined, AWKWARD].flatMap((key) =>
     [undefined, AWKWARD].flatMap((idempotencyKey) =>

@@ -4,6 +4,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import { Creations } from '../transaction/creations.ts'
 import type { Tx } from '../transaction/tx.ts'
+import { resolveDeadLetter } from './dead-letter/resolve-dead-letters.ts'
 import { rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions } from './new-jobs.ts'
 import type { Queue } from './queue.ts'
@@ -41,10 +42,12 @@ export async function addInTransaction(
 
 /** Deletes a dead letter by its id. Returns false if the job is not a dead letter. */
 export async function discardDeadLetter(
-  { store }: BlockContext,
+  context: BlockContext,
   queue: string,
   id: string,
   options?: CallOptions,
 ): Promise<boolean> {
-  return (await store.delete(rowKey(queue, 'dead', id), options)).existed
+  const key = rowKey(queue, 'dead', id)
+  const { value, version } = await context.store.get(key, options)
+  return value !== undefined && resolveDeadLetter(context, queue, { key, value, version }, 'discard', options)
 }

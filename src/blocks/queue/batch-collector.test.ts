@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Job } from './job-handler.ts'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -90,7 +91,11 @@ test('a batch that hangs times out and makes room, and closing does not wait for
     const queue = start().dure.queue<number>('mails')
     const added = await queue.addMany(numbers(3))
     const worker = await queue.workMany((jobs) => (jobs.length === 2 ? new Promise(() => {}) : undefined), {
-      ...{ size: 2, waitMs: 600_000, timeoutMs: 1_000, attempts: 1 },
+      size: 2,
+      waitMs: 600_000,
+      timeoutMs: 1_000,
+      attempts: 1,
+      graceMs: 1_000,
     })
     await expect(added[0]!.result()).rejects.toThrow('timeoutMs of 1000 ms')
     await sleep(5_000)
@@ -114,4 +119,89 @@ test('a batch that has all the jobs that its key may run does not wait for more'
     const added = await queue.addMany(numbers(6))
     await using _worker = await queue.workMany(() => {}, { size: 10, waitMs: 3_000 })
     await added.at(-1)!.result({ waitMs: 1_000 })
+  }))
+
+test.each([
+  ['keys', 0],
+  ['keys', 200],
+  ['retries', 0],
+  ['retries', 200],
+])('batch workers claim only what they can start (%s, waitMs %i)', (kind, waitMs) =>
+  inVirtualTime(async ({ start, sleep, eventually }) => {
+    const queue = start().dure.queue<number>('hooks', kind === 'keys' ? { key: String } : {})
+    await queue.addMany(numbers(20))
+    if (kind === 'retries') {
+      await using _failing = await queue.work(() => Promise.reject(new Error('502')), {
+        backoffMs: 100,
+        outageMs: 0,
+      })
+      await sleep(50)
+    }
+    const done = [0, 0, 0, 0]
+    for (const worker of numbers(4)) {
+      await queue.workMany((jobs) => sleep(500).then(() => void (done[worker]! += jobs.length)), {
+        size: 50,
+        waitMs,
+      })
+      await sleep(310)
+      expect((await queue.count()).running).toBe(worker + 1)
+    }
+    await eventually(async () => done.reduce((sum, count) => sum + count), 20)
+    expect(Math.max(...done)).toBeLessThan(8)
+  }),
+)
+
+test('the batches of several keys fill at the same time, and a full one does not wait for the others', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<number>('hooks')
+    const batches: string[] = []
+    await queue.workMany((jobs) => void batches.push(`${jobs[0]!.key} ${jobs.length}`), {
+      size: 50,
+      waitMs: 5_000,
+    })
+    for (const key of ['a', 'b', undefined, 'a', 'b', undefined])
+      await queue.add(1, { key }).then(() => sleep(100))
+    await queue.addMany(numbers(50), { key: 'c' })
+    await sleep(1_000)
+    expect(batches).toEqual(['c 50'])
+    await sleep(4_000)
+    expect(batches).toEqual(['c 50', 'a 2', 'b 2', 'undefined 2'])
+  }))
+
+test('a job that snoozes does not hold up its batch again', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<number>('mails')
+    await queue.addMany(numbers(5))
+    const sent = [0, 0, 0, 0, 0]
+    await queue.workMany(
+      (jobs) => {
+        for (const job of jobs) {
+          if (job.data === 1 || job.data === 3) job.snooze(300)
+          sent[job.data]!++
+        }
+      },
+      { size: 10, attempts: 1 },
+    )
+    await sleep(5_000)
+    expect(sent).toEqual([2, 0, 1, 0, 1])
+  }))
+
+test('a batch whose writes exceed one commit is split without using an attempt', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const queue = dure.queue<number, number>('rows')
+    const added = await queue.addMany(numbers(150))
+    await queue.workMany(
+      (jobs) =>
+        dure.transact((tx) => {
+          for (const job of jobs) {
+            tx.put(dure.keyspace('rows'), job.id, job.data)
+            tx.confirm(job, { result: job.data })
+          }
+        }),
+      { size: 50, attempts: 1 },
+    )
+    expect(await Promise.all(added.map((job) => job.result()))).toEqual(numbers(150))
+    expect(logger.events()).toEqual(['batch-too-large'])
   }))

@@ -1,14 +1,18 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type Resolvers, withResolvers } from '../../foundation/with-resolvers.ts'
-import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { isCommitTooLarge, limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { comparisonsOf, confirmationOf } from '../core/claim/claim.ts'
+import { comparisonsOf } from '../core/claim/claim.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { checkDelay } from '../core/failure-policy.ts'
+import { logOf } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
-import { Snooze } from './job-failures.ts'
-import type { AttemptControl, Job, WorkOptions } from './job-handler.ts'
+import { Rebatch, Snooze } from './job-failures.ts'
+import type { AttemptControl, Batches, BatchMember, Job, WorkOptions } from './job-handler.ts'
+import { completionOperations } from './job-outcome.ts'
+import type { StoredJob } from './job-rows.ts'
 
 /**
  * Maximum number of store operations needed to complete all jobs of a batch. `tx.confirm` must fit them into one
@@ -37,46 +41,51 @@ export type BatchHandler<Data, Result> = (
   jobs: readonly Job<Data>[],
 ) => BatchOutcomes<Result> | Promise<BatchOutcomes<Result>>
 
-interface Member<Data, Result> {
+/** A job that is ready for the handler. */
+interface Arrival<Data, Result> {
   readonly job: Job<Data>
   readonly control: AttemptControl
   readonly outcome: Resolvers<Result>
+  /** Runs a function in the job's async context, which holds its trace span. */
+  readonly inContext: ReturnType<typeof AsyncLocalStorage.snapshot>
 }
 
 interface Batch<Data, Result> {
   readonly key: string | undefined
-  readonly members: Member<Data, Result>[]
-  operations: number
-  /**
-   * Whether the batch has stopped waiting for more jobs. A ready batch starts as soon as fewer than `concurrency`
-   * batches are running.
-   */
-  isReady: boolean
-  timer?: { cancel(): void }
+  /** The claimed jobs, in queue order. A job has no arrival while its data is being read. */
+  readonly members: Map<BatchMember, Arrival<Data, Result> | undefined>
+  sizeMax: number
+  /** Set while the batch waits to fill. */
+  timer?: { cancel(): void } | undefined
+  isRunning?: true
 }
 
-/** Groups the jobs that a worker has claimed into batches. Each job keeps its own claim, attempts and outcome. */
-export class BatchCollector<Data, Result> {
+/**
+ * Groups the jobs that a worker has claimed into batches. Each job keeps its own claim, attempts and outcome. Only jobs
+ * without a key wait here for their batch to fill: those with a key wait in the queue, where any worker can take them.
+ */
+export class BatchCollector<Data, Result> implements Batches {
+  size: number
+  waitMs: number
   readonly #context: BlockContext
+  readonly #queue: string
   readonly #handler: BatchHandler<Data, Result>
-  readonly #options: { readonly size: number; readonly waitMs: number; readonly concurrency: number }
+  readonly #concurrency: number
   /** The batches that have not started, the oldest first. */
   readonly #batches = new Set<Batch<Data, Result>>()
   /** For each job key, the batch that still accepts more jobs. */
   readonly #open = new Map<string | undefined, Batch<Data, Result>>()
-  /**
-   * The batch size for jobs that have a key. It is capped at the per-key concurrency limit, so that a batch does not
-   * wait for jobs that cannot start.
-   */
-  readonly #keyedSize: number
+  /** The batch size that the latest job allowed. */
+  #latestSize: number
   #running = 0
-  #isFlushing = false
+  #isHeld = false
+  #starting: Promise<void> | undefined
 
   constructor(
     context: BlockContext,
+    queue: string,
     handler: BatchHandler<Data, Result>,
     { size, waitMs = 0, concurrency = 1 }: WorkManyOptions<Data>,
-    perKeyConcurrency = size,
   ) {
     if (!(Number.isInteger(size) && size >= 1 && size <= SIZE_MAX))
       refuseArgument(
@@ -84,89 +93,139 @@ export class BatchCollector<Data, Result> {
         `use an integer from 1 to ${SIZE_MAX}, so that a batch can be confirmed in one commit`,
       )
     checkDelay('waitMs', waitMs)
+    this.size = size
+    this.waitMs = waitMs
     this.#context = context
+    this.#queue = queue
     this.#handler = handler
-    this.#options = { size, waitMs, concurrency }
-    this.#keyedSize = Math.min(size, perKeyConcurrency)
+    this.#concurrency = concurrency
+    this.#latestSize = size
   }
 
-  /**
-   * Adds a job to a batch, and returns a promise of that job's outcome. A retried job runs in a batch of its own, so
-   * that one bad job cannot fail the others again.
-   */
-  add(job: Job<Data>, control: AttemptControl): Promise<Result> {
-    const operations = confirmationOf(job, this.#context.store).operations.length
-    const open = control.isRetry ? undefined : this.#open.get(job.key)
-    const fits = open !== undefined && open.operations + operations <= CONFIRM_OPERATIONS_MAX
-    if (open !== undefined && !fits) this.#close(open)
-    const batch = fits ? open : this.#begin(job.key, control.isRetry)
-    const outcome = withResolvers<Result>()
-    batch.members.push({ job, control, outcome })
-    batch.operations += operations
-    const size = job.key === undefined ? this.#options.size : this.#keyedSize
-    if (control.isRetry || batch.members.length === size) this.#close(batch)
-    return outcome.promise
+  get free(): number {
+    const filling = this.#open.get(undefined)?.timer === undefined ? 0 : 1
+    return Math.max(0, this.#concurrency - this.#running - this.#batches.size + filling)
+  }
+
+  get capacity(): number {
+    return this.room || this.free * this.#latestSize
+  }
+
+  get room(): number {
+    const open = this.#open.get(undefined)
+    return open === undefined ? 0 : open.sizeMax - open.members.size
+  }
+
+  /** A job that has failed or snoozed runs alone, so that it cannot hold up the others again. */
+  sizeFor(job: StoredJob): number {
+    if (job.failures !== undefined || job.isLost || job.isSnoozed) return 1
+    const outcomes = { runtime: this.#context.runtime, queue: this.#queue }
+    const { length } = completionOperations(outcomes, job, new Uint8Array())
+    return Math.min(this.size, Math.floor(CONFIRM_OPERATIONS_MAX / length))
+  }
+
+  accepts(job: StoredJob): boolean {
+    return this.free > 0 || this.#openFor(job.group, this.sizeFor(job)) !== undefined
+  }
+
+  join(claimed: StoredJob): BatchMember {
+    const size = this.sizeFor(claimed)
+    const batch = this.#openFor(claimed.group, size) ?? this.#begin(claimed.group, size)
+    const member: BatchMember = {
+      run: (job, control) => {
+        const outcome = withResolvers<Result>()
+        const onAbort = (): void => void (batch.isRunning || outcome.reject(job.signal.reason))
+        if (job.signal.aborted) return Promise.reject(job.signal.reason)
+        job.signal.addEventListener('abort', onAbort, { once: true })
+        batch.members.set(member, {
+          job: job as Job<Data>,
+          control,
+          outcome,
+          inContext: AsyncLocalStorage.snapshot(),
+        })
+        this.#startSoon()
+        return outcome.promise
+      },
+      leave: () => {
+        if (batch.members.delete(member) && batch.members.size === 0) {
+          this.#close(batch)
+          if (!this.#batches.delete(batch)) this.#running--
+        }
+        this.#startSoon()
+      },
+    }
+    this.#latestSize = size
+    batch.sizeMax = Math.min(batch.sizeMax, size)
+    if (batch.members.set(member, undefined).size === batch.sizeMax) this.#close(batch)
+    return member
+  }
+
+  hold(): Disposable {
+    this.#isHeld = true
+    return {
+      [Symbol.dispose]: () => {
+        this.#isHeld = false
+        this.#startSoon()
+      },
+    }
   }
 
   /** Stops waiting for batches to fill: current and future batches start with the jobs that they have. */
   flush(): void {
-    this.#isFlushing = true
-    for (const batch of this.#batches) this.#ready(batch)
+    this.waitMs = 0
+    for (const batch of this.#batches) this.#close(batch)
   }
 
-  #begin(key: string | undefined, isAlone: boolean): Batch<Data, Result> {
-    const { runtime } = this.#context
-    const { waitMs } = this.#options
-    const batch: Batch<Data, Result> = { key, members: [], operations: 0, isReady: false }
+  #openFor(key: string | undefined, size: number): Batch<Data, Result> | undefined {
+    const open = this.#open.get(key)
+    return open !== undefined && open.members.size < size ? open : undefined
+  }
+
+  #begin(key: string | undefined, sizeMax: number): Batch<Data, Result> {
+    const batch: Batch<Data, Result> = { key, members: new Map(), sizeMax }
     this.#batches.add(batch)
-    if (isAlone) return batch
+    if (sizeMax === 1) return batch
+    const previous = this.#open.get(key)
+    if (previous !== undefined) this.#close(previous)
     this.#open.set(key, batch)
-    if (waitMs === 0 || this.#isFlushing) void afterMicrotasks(runtime).then(() => this.#ready(batch))
-    else batch.timer = runtime.timer(waitMs, () => this.#ready(batch))
+    if (key === undefined && this.waitMs > 0)
+      batch.timer = this.#context.runtime.timer(this.waitMs, () => this.#close(batch))
     return batch
   }
 
+  /** Ends the filling of a batch. */
   #close(batch: Batch<Data, Result>): void {
     if (this.#open.get(batch.key) === batch) this.#open.delete(batch.key)
-    this.#ready(batch)
-  }
-
-  #ready(batch: Batch<Data, Result>): void {
     batch.timer?.cancel()
-    batch.isReady = true
-    this.#startReady()
+    batch.timer = undefined
+    this.#startSoon()
   }
 
-  #startReady(): void {
-    for (const batch of this.#batches) {
-      if (this.#running >= this.#options.concurrency) return
-      if (!batch.isReady) continue
-      this.#batches.delete(batch)
-      if (this.#open.get(batch.key) === batch) this.#open.delete(batch.key)
-      this.#running++
-      void this.#run(batch.members).then(() => {
-        this.#running--
-        this.#startReady()
-      })
-    }
+  /** Starts the batches that are ready, once the jobs of this tick have joined them. */
+  #startSoon(): void {
+    if (this.#batches.size === 0) return
+    this.#starting ??= afterMicrotasks(this.#context.runtime).then(() => {
+      this.#starting = undefined
+      for (const batch of this.#batches) if (this.#running < this.#concurrency) this.#startIfReady(batch)
+    })
   }
 
-  /**
-   * Runs the handler for one batch. Resolves when the handler has ended, or when all its jobs have timed out or were
-   * cancelled. Never rejects.
-   */
-  async #run(all: readonly Member<Data, Result>[]): Promise<void> {
-    for (const { job, outcome } of all) if (job.signal.aborted) outcome.reject(job.signal.reason)
-    const members = all.filter(({ job }) => !job.signal.aborted)
-    if (members.length === 0) return
-    const interrupted = members.map(
-      ({ job }) => new Promise((resolve) => job.signal.addEventListener('abort', resolve, { once: true })),
-    )
-    for (const { control } of members) control.startTimeout()
-    await Promise.race([this.#call(members), Promise.all(interrupted)])
+  #startIfReady(batch: Batch<Data, Result>): void {
+    const isFilling = batch.timer !== undefined || (this.#isHeld && this.#open.get(batch.key) === batch)
+    const arrivals = [...batch.members.values()].filter((each) => each !== undefined)
+    // An aborted job is about to leave.
+    if (isFilling || arrivals.length < batch.members.size || arrivals.some(({ job }) => job.signal.aborted))
+      return
+    this.#batches.delete(batch)
+    this.#close(batch)
+    this.#running++
+    batch.isRunning = true
+    for (const { control } of arrivals) control.startTimeout()
+    void arrivals[0]!.inContext(() => this.#call(arrivals))
   }
 
-  async #call(members: readonly Member<Data, Result>[]): Promise<void> {
+  /** Runs the handler for one batch. Never rejects. */
+  async #call(members: readonly Arrival<Data, Result>[]): Promise<void> {
     try {
       const outcomes = await this.#handler(members.map(({ job }) => job))
       const settled = outcomes === undefined ? undefined : checkOutcomes(outcomes, members.length)
@@ -177,18 +236,21 @@ export class BatchCollector<Data, Result> {
       }
     } catch (error) {
       const spared = await this.#sparedBy(error, members)
-      for (const [at, { outcome }] of members.entries()) outcome.reject(spared[at] ? new Snooze(0) : error)
+      // After a snooze, the others run alone: any of them may snooze next, and repeat the work on those before it.
+      const requeue = error instanceof Snooze ? new Snooze(0) : new Rebatch(0)
+      for (const [at, { outcome }] of members.entries()) outcome.reject(spared[at] ? requeue : error)
     }
   }
 
   /**
    * Returns, for each job of a failed batch, whether the failure is exempt from that job's retry limit. One cancelled
    * job can make the whole batch fail, through its abort signal or a failed `tx.confirm`. The other jobs are not at
-   * fault, so they are exempt.
+   * fault, so they are exempt. So are all jobs after a snooze, and those of a batch that was too large to commit.
    */
-  async #sparedBy(error: unknown, members: readonly Member<Data, Result>[]): Promise<boolean[]> {
+  async #sparedBy(error: unknown, members: readonly Arrival<Data, Result>[]): Promise<boolean[]> {
     const { store } = this.#context
     const jobs = members.map(({ job }) => job)
+    if (error instanceof Snooze || this.#shrinks(error, jobs.length)) return jobs.map(() => true)
     const hasCancelled = jobs.some(({ signal }) => hasCode(signal.reason, 'job-cancelled'))
     if (!hasCancelled && !hasCode(error, 'lease-lost')) return []
     const comparisons = comparisonsOf(jobs, store)
@@ -197,6 +259,18 @@ export class BatchCollector<Data, Result> {
     const result = await store.commit({ comparisons, operations: [] }).catch(() => undefined)
     if (result === undefined || result.committed) return []
     return comparisons.map(({ version }, at) => result.found[at] === version)
+  }
+
+  /** Halves the batch size if the handler's writes for a batch did not fit into one commit. */
+  #shrinks(err: unknown, count: number): boolean {
+    if (count === 1 || !isCommitTooLarge(err)) return false
+    const where = `queue ${this.#queue}`
+    this.size = Math.min(this.size, Math.ceil(count / 2))
+    logOf(this.#context).warn(
+      { event: 'batch-too-large', where, err },
+      `${where}: the writes for a batch of ${count} jobs do not fit into one commit, so they run again in batches of ${this.size}: lower size`,
+    )
+    return true
   }
 }
 

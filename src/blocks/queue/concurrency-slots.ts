@@ -1,15 +1,18 @@
 /** Limits the number of handlers that run at a time. A job does not occupy a slot while its outcome is being stored. */
 export class ConcurrencySlots {
+  readonly #isBusy: (() => boolean) | undefined
   #limit: number
   #used = 0
   #waiters: (() => void)[] = []
 
-  constructor(limit: number) {
+  /** No slot is free while `isBusy` returns true. It must become false only when a slot is released. */
+  constructor(limit: number, isBusy?: () => boolean) {
+    this.#isBusy = isBusy
     this.#limit = limit
   }
 
   get free(): number {
-    return Math.max(0, this.#limit - this.#used)
+    return this.#isBusy?.() ? 0 : Math.max(0, this.#limit - this.#used)
   }
 
   /** Changes the limit. Slots that are in use remain in use, even above the new limit. */

@@ -2,15 +2,24 @@ import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import type { CallOptions, Comparison, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyValueStore,
+  Operation,
+  ReadOptions,
+  Stored,
+} from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { findJob } from './handle/find-job.ts'
-import { type JobContent, rowKey, type StoredJob } from './job-rows.ts'
+import { type JobContent, partRange, rowKey, type StoredJob } from './job-rows.ts'
 
 const KEY_CHARACTERS_MAX = 256
+/** The first line of a debounce row is a time or a generated job id. */
+const LINE_BYTES_MAX = 40
 const DEFAULT_MAX_FACTOR = 10
 /**
  * Bounds on the interval at which a debounced job checks whether the previous job with its debounce key has ended.
@@ -60,14 +69,32 @@ export function checkDebounce(debounce: Debounce): Debounce & { readonly delayMs
  * - `data`: the due time and the data of the latest add. Every add overwrites it.
  * - `next`: the id of the job that has not started. An add creates a job only if this row is absent.
  * - `run`: the id of the job that has started, and then also its data.
+ * - `dead`: the id of a dead letter, until a job with newer data starts.
+ * - `aborted`: a mark of `aborted-handlers.ts`, which holds back the next job.
  */
-export const debounceKey = (queue: string, key: string, row: 'data' | 'next' | 'run'): Uint8Array =>
-  rowKey(queue, 'debounce', `${row}\0${key}`)
+export const debounceKey = (
+  queue: string,
+  key: string,
+  row: 'data' | 'next' | 'run' | 'dead' | 'aborted',
+): Uint8Array => rowKey(queue, 'debounce', `${row}\0${key}`)
 
 const withLine = (line: string | number, data: Uint8Array = utf8('')): Uint8Array =>
   concatBytes([utf8(`${line}\n`), data])
 
-function splitLine({ value }: Stored): { readonly line: string; readonly data: Uint8Array } | undefined {
+/** Records the job that has started, with its final data. */
+export const putStarted = (
+  queue: string,
+  key: string,
+  { id, data }: Pick<JobContent, 'id' | 'data'>,
+): Operation => ({
+  kind: 'put',
+  key: debounceKey(queue, key, 'run'),
+  value: withLine(id, data),
+})
+
+function splitLine({
+  value,
+}: Pick<Stored, 'value'>): { readonly line: string; readonly data: Uint8Array } | undefined {
   const end = value?.indexOf(0x0a)
   return value && { line: text(value.subarray(0, end)), data: value.subarray(end! + 1) }
 }
@@ -144,7 +171,9 @@ export async function readDebounced<Job extends StoredJob>(
   options?: CallOptions,
 ): Promise<DebouncedJob<Job>> {
   const debounce = job.debounce!
-  const keys = (['data', 'run', 'next'] as const).map((row) => debounceKey(queue, debounce.key, row))
+  const keys = (['data', 'run', 'next', 'aborted'] as const).map((row) =>
+    debounceKey(queue, debounce.key, row),
+  )
   const rows = await getMany(store, keys, options)
   const [latest, started] = rows.slice(0, 2).map(splitLine)
   const isStarted = started?.line === job.id
@@ -165,9 +194,42 @@ export async function readDebounced<Job extends StoredJob>(
     },
     running: { key: keys[1]!, version: rows[1]!.version },
     next: { key: keys[2]!, version: rows[2]!.version },
-    hasPredecessor: started !== undefined && !isStarted,
+    hasPredecessor: (started !== undefined || rows[3]!.exists) && !isStarted,
     latest: hasFinalData ? undefined : { key: keys[0]!, version: rows[0]!.version },
   }
+}
+
+/**
+ * Reads up to `limit` debounce rows of a queue in one scan, without their data. Returns a function that gives the time to
+ * which later adds have postponed a job.
+ */
+export async function readDueTimes(
+  store: KeyValueStore,
+  queue: string,
+  options: ReadOptions & { readonly limit: number | undefined },
+): Promise<(id: string, debounce: NonNullable<JobContent['debounce']>) => number> {
+  const lines = new Map<string, string | undefined>()
+  for await (const row of store.range(partRange(queue, 'debounce'), {
+    ...options,
+    valueBytesMax: LINE_BYTES_MAX,
+  }))
+    if (row.value.includes(0x0a)) lines.set(text(row.key), splitLine(row)?.line)
+  return (id, { key, latestAt }) => {
+    const lineOf = (row: 'data' | 'run') => lines.get(text(debounceKey(queue, key, row)))
+    return lineOf('run') === id ? 0 : Math.min(Number(lineOf('data') ?? 0), latestAt)
+  }
+}
+
+/** Returns when to look at a debounced job again, or undefined if it may start now. */
+export function postponedUntil(
+  { job, hasPredecessor }: DebouncedJob<StoredJob>,
+  nowMs: number,
+): number | undefined {
+  const dueAt = job.debounce!.dueAt!
+  if (dueAt > nowMs) return dueAt
+  if (!hasPredecessor) return undefined
+  const { min, max } = PREDECESSOR_POLL_MS
+  return nowMs + Math.min(Math.max((nowMs - Math.max(dueAt, job.addedAt)) / 10, min), max)
 }
 
 /**
@@ -185,28 +247,25 @@ export async function startDebounced<Job extends StoredJob>(
   claimed: Job,
 ): Promise<Job | number | undefined> {
   const { store, runtime } = context
-  const keyOf = (row: 'next' | 'run'): Uint8Array => debounceKey(queue, claimed.debounce!.key, row)
+  const keyOf = (row: 'next' | 'run' | 'dead'): Uint8Array => debounceKey(queue, claimed.debounce!.key, row)
   const claim = { key: claimed.key, version: claimed.version }
   for (;;) {
-    const { job, running, next, hasPredecessor, latest } = await readDebounced(context, queue, claimed)
+    const debounced = await readDebounced(context, queue, claimed)
+    const { job, running, next, latest } = debounced
     if (latest === undefined) return job
     if (!job.debounce!.isStarted) {
-      const nowMs = runtime.clock.wallMs()
-      const dueAt = job.debounce!.dueAt!
-      if (dueAt > nowMs) return dueAt
-      if (hasPredecessor) {
-        const { min, max } = PREDECESSOR_POLL_MS
-        return nowMs + Math.min(Math.max((nowMs - Math.max(dueAt, job.addedAt)) / 10, min), max)
-      }
+      const dueAt = postponedUntil(debounced, runtime.clock.wallMs())
+      if (dueAt !== undefined) return dueAt
       const operations: Operation[] = [
         { kind: 'delete', key: keyOf('next') },
+        { kind: 'delete', key: keyOf('dead') },
         { kind: 'put', key: keyOf('run'), value: withLine(job.id) },
       ]
       const result = await store.commit({ comparisons: [claim, running], operations })
       if (!result.committed && result.found[0] !== claim.version) return undefined
       continue
     }
-    const operations: Operation[] = [{ kind: 'put', key: keyOf('run'), value: withLine(job.id, job.data) }]
+    const operations: Operation[] = [putStarted(queue, job.debounce!.key, job)]
     if (job.debounce!.ownsData) operations.push({ kind: 'delete', key: latest.key })
     const result = await store.commit({ comparisons: [claim, running, next], operations })
     if (result.committed) return { ...job, debounce: { ...job.debounce!, ownsData: false } }

@@ -17,13 +17,13 @@ import {
   type RecentAttempts,
   readAttempts,
 } from './activity/read-attempts.ts'
+import { awaitResult } from './handle/await-result.ts'
 import { findJob } from './handle/find-job.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
-import { awaitResult } from './job-outcome.ts'
-import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
+import { PEEK_BYTES, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
 export type { ActivitySummary, Latency, PerKey }
@@ -88,14 +88,14 @@ export async function* countQueues(
     let next: Uint8Array | undefined
     for await (const row of store.range(
       { from, to: all.to },
-      { ...readOptions, pageSize, valueBytesMax: LABEL_BYTES_MAX },
+      { ...readOptions, pageSize, valueBytesMax: PEEK_BYTES },
     )) {
       const [, name = '', kind = ''] = text(row.key).split('\0')
       if (name !== queue?.name) {
         if (queue !== undefined) yield counted(queue)
         queue = {
           name,
-          tally: new JobTally(store, runtime.clock.wallMs(), readOptions),
+          tally: new JobTally({ store, runtime }, name, { ...readOptions, limit }),
           isPart: false,
           isPaused: false,
         }
@@ -171,7 +171,7 @@ export const jobHandleOf = (context: BlockContext, queue: string, id: string): J
   new JobHandle(
     {
       ...readerOf(context, queue),
-      awaitResult: (job, options) => awaitResult(context, queue, job, options, undefined),
+      awaitResult: (job, options) => awaitResult(readerOf(context, queue), job, options),
     },
     id,
   )

@@ -13,7 +13,7 @@ const COMMITS_IN_FLIGHT_MAX = 16
  * The result of storing a job's outcome. `refused`: it was not written, for example because the claim was lost.
  * `unknown`: a commit got no response, and may have written it.
  */
-type WriteOutcome = 'written' | 'refused' | 'unknown'
+export type WriteOutcome = 'written' | 'refused' | 'unknown'
 
 interface Completion {
   /**
@@ -23,6 +23,7 @@ interface Completion {
   readonly claimed?: Comparison
   readonly lease: Lease
   readonly operations: readonly Operation[]
+  readonly prepare?: (() => Promise<void>) | undefined
   readonly resolve: (outcome: WriteOutcome) => void
   mayBeWritten: boolean
 }
@@ -94,6 +95,7 @@ export class JobCompleter {
   /** Commits a batch, resolves the completions that are decided, and returns those to retry. */
   async #commit(batch: readonly Completion[]): Promise<readonly Completion[]> {
     try {
+      if (batch.some(({ prepare }) => prepare)) await Promise.all(batch.map(({ prepare }) => prepare?.()))
       const fenced = batch.filter(({ claimed }) => claimed !== undefined)
       const comparisons = fenced.map(({ claimed }) => claimed!)
       const operations = batch.flatMap((completion) => completion.operations)

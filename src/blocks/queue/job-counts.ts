@@ -1,7 +1,18 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { kindOf, LABEL_BYTES_MAX, partRange, positionOf, rowKey, withoutLabel } from './job-rows.ts'
+import { readDueTimes } from './debounce.ts'
+import {
+  isDue,
+  isExpired,
+  kindOf,
+  PEEK_BYTES,
+  partRange,
+  peekJob,
+  positionOf,
+  rowKey,
+  withoutLabel,
+} from './job-rows.ts'
 
 export interface JobCounts {
   /** Jobs that are due and not claimed, including those held back by a per-key concurrency or rate limit. */
@@ -42,11 +53,11 @@ export async function countJobs(
   options?: ReadOptions,
   { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits = {},
 ): Promise<JobCounts> {
-  const tally = new JobTally(store, runtime.clock.wallMs(), options)
+  const tally = new JobTally({ store, runtime }, queue, { ...options, limit })
   const isWhole = limit === undefined && bytesMax === Number.POSITIVE_INFINITY
   if (isWhole) await tallyUnfinished(store, queue, tally, options)
   for (const kind of isWhole ? (['dead'] as const) : COUNTED_KINDS) {
-    const valueBytesMax = kind === 'run' ? LABEL_BYTES_MAX : 0
+    const valueBytesMax = kind === 'dead' ? 0 : PEEK_BYTES
     const rowsMax = limit === undefined ? undefined : rowsFor(kind, limit)
     let [jobs, sizeBytes] = [0, 0]
     for await (const row of store.range(partRange(queue, kind), {
@@ -69,23 +80,14 @@ async function tallyUnfinished(
   tally: JobTally,
   options: ReadOptions | undefined,
 ): Promise<void> {
-  const running = partRange(queue, 'run')
-  const claims = new Map<string, StoredRow>()
-  const all = { from: rowKey(queue, 'group'), to: running.to }
-  for await (const row of store.range(all, { ...options, valueBytesMax: 0 })) {
+  const all = { from: rowKey(queue, 'group'), to: partRange(queue, 'run').to }
+  for await (const row of store.range(all, { ...options, valueBytesMax: PEEK_BYTES })) {
     const kind = kindOf(row.key)
-    if (kind === 'run') claims.set(text(row.key), row)
-    else if (kind === 'group' || kind === 'job') await tally.add(row)
+    if (kind === 'run' || kind === 'group' || kind === 'job') await tally.add(row)
   }
-  if (claims.size === 0) return
-  // Read which worker holds each claimed job, because a dead worker's job does not count as running. A claim that has
-  // disappeared since the first scan can no longer be checked, and counts as running.
-  for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
-    if (claims.delete(text(row.key))) await tally.add(row)
-  tally.counts.running += claims.size
 }
 
-/** Accumulates the counts of one queue. `nowMs` decides which jobs are due. */
+/** Accumulates the counts of one queue. Expired jobs are left out. */
 export class JobTally {
   readonly counts = { waiting: 0, delayed: 0, running: 0, failed: 0, oldestWaitMs: 0 }
   readonly #store: KeyValueStore
@@ -93,16 +95,26 @@ export class JobTally {
   readonly #options: ReadOptions | undefined
   /** Caches whether each session still exists. */
   readonly #isAliveBySession = new Map<string, boolean>()
+  readonly #queue: string
+  readonly #limit: number | undefined
+  #dueTimes: ReturnType<typeof readDueTimes> | undefined
 
-  constructor(store: KeyValueStore, nowMs: number, options: ReadOptions | undefined) {
+  /** `limit` is the number of jobs after which the caller stops. */
+  constructor(
+    { store, runtime }: BlockContext,
+    queue: string,
+    { limit, ...options }: ReadOptions & Pick<ScanLimits, 'limit'>,
+  ) {
     this.#store = store
-    this.#nowMs = nowMs
+    this.#nowMs = runtime.clock.wallMs()
     this.#options = options
+    this.#queue = queue
+    this.#limit = limit
   }
 
   /**
    * Adds one row to the counts, and returns false if it is neither a job nor a dead letter. The row's kind must be in
-   * `COUNTED_KINDS`. Its value may be truncated, because only the leading label that names the claiming worker is read.
+   * `COUNTED_KINDS`. Its value may be truncated to `PEEK_BYTES`.
    */
   async add(row: StoredRow): Promise<boolean> {
     const { counts } = this
@@ -115,9 +127,18 @@ export class JobTally {
     // A `group` row without a queue position is not a job: it holds a job key's state or concurrency slot. A row of any
     // other kind without a position is malformed, and counts as a job until a worker dead-letters it.
     if (position === undefined && kind === 'group') return false
-    const dueAt = position?.dueAt ?? this.#nowMs
-    if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) counts.running++
-    else if (dueAt > this.#nowMs) counts.delayed++
+    if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) {
+      counts.running++
+      return true
+    }
+    const job = peekJob(row.value)
+    if (kind !== 'run' && isExpired(job, this.#nowMs)) return false
+    let dueAt = position?.dueAt ?? this.#nowMs
+    if (job.debounce !== undefined && position !== undefined) {
+      this.#dueTimes ??= readDueTimes(this.#store, this.#queue, { ...this.#options, limit: this.#limit })
+      dueAt = Math.max(dueAt, (await this.#dueTimes)(position.id, job.debounce))
+    }
+    if (!isDue({ ...job, dueAt }, this.#nowMs)) counts.delayed++
     else {
       counts.waiting++
       counts.oldestWaitMs = Math.max(counts.oldestWaitMs, this.#nowMs - dueAt)

@@ -5,29 +5,35 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
-import { claimOf } from '../core/claim/claim.ts'
+import { type Confirmation, claimOf } from '../core/claim/claim.ts'
 import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
 import { errorText } from '../core/error-text.ts'
 import { checkDelay, FailurePolicy } from '../core/failure-policy.ts'
-import { HandlerRun } from '../core/handler-run.ts'
+import { DEFAULT_GRACE_MS, HandlerRun } from '../core/handler-run.ts'
 import { logOf } from '../core/monitor.ts'
+import { holdsBackOthers, markAborted, unmarkAborted } from './aborted-handlers.ts'
 import { recordAttempt } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { JobCompleter } from './job-completer.ts'
+import { awaitTurn, isSuspect, resumeRecovered } from './claim/suspects.ts'
+import { JobCompleter, type WriteOutcome } from './job-completer.ts'
 import { type Completion, JobFailures, Snooze } from './job-failures.ts'
-import type { Job, Task, WorkOptions } from './job-handler.ts'
-import { dequeue, enqueue, putProgress } from './job-moves.ts'
+import type { BatchMember, Job, Task, WorkOptions } from './job-handler.ts'
+import { dequeue, putProgress, unclaim, withoutRepeats } from './job-moves.ts'
 import {
+  type Confirmed,
   callbackRows,
   completionOperations,
   confirmation,
+  confirmedResult,
   type EncodedOutcome,
   endProgress,
-  isPending,
+  keepMsOf,
   lostResult,
   type Outcomes,
+  readConfirmed,
   resultOf,
   resultRow,
+  unstorableResult,
 } from './job-outcome.ts'
 import { ProgressWriter } from './job-progress.ts'
 import { needsPreparation, prepareJob, refuseIfExhausted } from './prepare-job.ts'
@@ -38,6 +44,8 @@ import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
  * the worker does it later, when it stores the results. The TTL prevents a leak if the worker dies in between.
  */
 const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
+const NO_RESULT = resultOf(undefined)
+const NOT_KEPT = lostResult('its worker has keepMs 0; give producers and workers the same value')
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
@@ -45,10 +53,19 @@ interface Dependencies<Data, Result> {
   readonly where: string
   readonly background: BackgroundTask
   readonly breaker: CircuitBreaker
+  /** Fires when the worker stops starting jobs. */
+  readonly closing: AbortSignal
   /** Called when the circuit breaker opens, with the error that opened it, and without an argument when it closes. */
   readonly onBreakerChange: (error?: unknown) => void
   /** Called after an attempt of a keyed job has ended, with the committed operations that stored its outcome. */
   readonly onKeyReleased: (operations: readonly Operation[]) => void
+}
+
+/** The concurrency slot of the worker in which a job runs. */
+interface Slot {
+  /** Called once the handler has returned or its grace period has passed, usually before the outcome is stored. */
+  readonly free: () => void
+  readonly member: BatchMember | undefined
 }
 
 /** How the handler ended. */
@@ -57,7 +74,7 @@ type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 /** The mutable state of one attempt. */
 interface Attempt extends RunningJob {
   readonly claimed: ClaimedJob
-  isConfirmed: boolean
+  confirmed?: Confirmed | undefined
   progress?: ProgressWriter
   hasEnded?: boolean
   /** Set once the handler has snoozed the job. It takes effect even if the handler catches the error. */
@@ -74,6 +91,7 @@ export class JobExecutor<Data, Result> {
   readonly #failures: JobFailures
   readonly #running: RunningJobs
   readonly #preparing: BackgroundTask
+  readonly #unmarking: BackgroundTask
 
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
     const { task, where, background, options } = dependencies
@@ -88,23 +106,42 @@ export class JobExecutor<Data, Result> {
     this.#failures = new JobFailures(context, { ...dependencies, ...reporting, outcomes, policy })
     this.#running = new RunningJobs(context, task.queue, reporting)
     this.#preparing = new BackgroundTask(context, { ...reporting, action: 'prepare jobs for their handler' })
+    this.#unmarking = new BackgroundTask(context, { ...reporting, action: 'free the slots of aborted jobs' })
   }
 
-  /**
-   * Runs one attempt of a claimed job, and stores its outcome. `freeSlot` is called once the handler has ended, before
-   * the outcome is stored. Never rejects.
-   */
-  async execute(found: ClaimedJob, freeSlot: () => void): Promise<void> {
+  /** Runs one attempt of a claimed job, and stores its outcome. Never rejects. */
+  async execute(found: ClaimedJob, slot: Slot): Promise<void> {
     const { task, where } = this.#dependencies
+    if (found.isRecovering) return this.#recover(found, slot)
     const prepared =
       task.keepsResults && needsPreparation(found)
         ? await this.#preparing.retryUntilStopped(found.lease.signal, () =>
             prepareJob(this.#context, { outcomes: this.#outcomes, where }, found),
           )
         : found
-    if (prepared !== undefined && 'key' in prepared) return this.#attempt(prepared, freeSlot)
-    freeSlot()
-    if (prepared !== undefined) await this.#store(found, prepared)
+    return prepared !== undefined && 'key' in prepared
+      ? this.#attempt(prepared, slot)
+      : this.#skip(found, slot, prepared)
+  }
+
+  /** Runs a job whose last worker died, apart from other jobs that may have been the cause. */
+  async #recover(found: ClaimedJob, slot: Slot): Promise<void> {
+    const { task, closing } = this.#dependencies
+    using _turn = isSuspect(found, this.#policy.attempts)
+      ? await awaitTurn(this.#context.runtime, found, closing)
+      : undefined
+    if (closing.aborted) return await this.#skip(found, slot, { operations: unclaim(task.queue, found) })
+    const resumed = await this.#preparing.retryUntilStopped(found.lease.signal, () =>
+      resumeRecovered(this.#context, task.queue, found),
+    )
+    await (resumed === undefined ? this.#skip(found, slot) : this.execute(resumed, slot))
+  }
+
+  /** Ends a claim without calling the handler. There is no completion if the claim has been lost. */
+  async #skip(found: ClaimedJob, slot: Slot, completion?: Completion): Promise<void> {
+    slot.free()
+    if (completion === undefined || (await this.#store(found, completion)) !== 'written')
+      await this.#unmark(found)
   }
 
   /** Interrupts the running handlers, and requeues their jobs. These attempts do not count toward the retry limit. */
@@ -116,16 +153,16 @@ export class JobExecutor<Data, Result> {
     this.#running.close()
   }
 
-  async #attempt(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
+  async #attempt(claimed: ClaimedJob, slot: Slot): Promise<void> {
     const { task, where, options } = this.#dependencies
     const run = new HandlerRun(this.#context, where, claimed.lease.signal)
-    const attempt: Attempt = { claimed, run, isConfirmed: false }
+    const attempt: Attempt = { claimed, run }
     const job = this.#jobOf(attempt)
     const name = attemptName(claimed.id, claimed.version)
     if (task.keepsResults) this.#running.add(name, attempt)
     const control = {
       trace: claimed.trace,
-      isRetry: claimed.failures !== undefined || claimed.begun > 1,
+      member: slot.member,
       startTimeout: () => run.startTimeout(options.timeoutMs),
     }
     const startedAtMs = this.#context.runtime.clock.wallMs()
@@ -138,9 +175,9 @@ export class JobExecutor<Data, Result> {
         job.data = await task.read(claimed.data)
         // The attempt may have been cancelled or released while an asynchronous schema was reading its data.
         if (attempt.ended !== undefined) throw attempt.ended.reason
-        return this.#encode(claimed, await task.run(job, control))
+        return this.#encode(attempt, await task.run(job, control))
       })
-      if (attempt.snooze !== undefined && !attempt.isConfirmed) throw attempt.snooze
+      if (attempt.snooze !== undefined && !attempt.confirmed) throw attempt.snooze
       outcome = { value }
       this.#closeBreaker()
     } catch (error) {
@@ -152,18 +189,38 @@ export class JobExecutor<Data, Result> {
     if (task.keepsResults) this.#count(attempt, outcome, startedAtMs)
     const completion =
       'value' in outcome
-        ? !attempt.isConfirmed && {
+        ? !attempt.confirmed && {
             operations: completionOperations(this.#outcomes, latest(attempt), outcome.value),
           }
         : await this.#afterError(attempt, job, outcome.error)
-    freeSlot()
-    if (completion === undefined || (completion && (await this.#store(claimed, completion)))) return
-    if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome)
+    const { graceMs = DEFAULT_GRACE_MS } = options
+    const stopping = run.isRunning ? run.stopped(graceMs).then(slot.free) : void slot.free()
+    const marks = stopping && markAborted(this.#context, task.queue, claimed, graceMs)
+    const stored = completion ? await this.#store(claimed, completion, marks) : attempt.confirmed
+    if (stored === 'with-result' || stored === 'without-result') {
+      if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome, stored)
+      return
+    }
+    // A cancellation has written the marks, but only for the default grace period.
+    if (stored !== 'written' && marks?.length && graceMs > DEFAULT_GRACE_MS)
+      await this.#completer.write({ lease: claimed.lease, operations: marks })
+    // Closing the worker does not wait for a handler that ignores its signal.
+    if (stopping !== undefined) void stopping.then(() => this.#unmark(claimed))
+    else if (stored !== 'written') await this.#unmark(claimed)
+  }
+
+  /** Releases what an aborted attempt holds back. If the lease ends first, that releases it too. */
+  async #unmark(claimed: ClaimedJob): Promise<void> {
+    const { id, version: token, lease } = claimed
+    if (!holdsBackOthers(claimed) || lease.signal.aborted) return
+    await this.#unmarking.retryUntilStopped(lease.signal, () =>
+      unmarkAborted(this.#context, this.#outcomes.queue, { id, token }),
+    )
   }
 
   /** Records the attempt in the queue's statistics, unless it was snoozed, cancelled, or interrupted by a shutdown. */
-  #count({ claimed, isConfirmed, ended }: Attempt, outcome: Outcome, startedAtMs: number): void {
-    const isFailed = 'error' in outcome && !isConfirmed
+  #count({ claimed, confirmed, ended }: Attempt, outcome: Outcome, startedAtMs: number): void {
+    const isFailed = 'error' in outcome && !confirmed
     if (isFailed && (ended !== undefined || outcome.error instanceof Snooze)) return
     recordAttempt(this.#context, this.#dependencies.task.queue, {
       key: claimed.group,
@@ -175,25 +232,31 @@ export class JobExecutor<Data, Result> {
 
   #jobOf(attempt: Attempt): Job<Data> & { data: Data; progress: unknown } {
     const { store, runtime } = this.#context
-    const { queue, keepsResults, batchSize = 1 } = this.#dependencies.task
+    const { queue, keepsResults, batches } = this.#dependencies.task
     const outcomes = this.#outcomes
     const { id, key, version, lease, group, begun } = attempt.claimed
-    const claim = claimOf(store, [{ key, version }], lease.signal, {
+    const confirming = (result?: EncodedOutcome): Confirmation => ({
       get operations() {
         return keepsResults
-          ? confirmation(outcomes, batchSize > 1 ? attempt.claimed : latest(attempt))
+          ? confirmation(outcomes, batches ? attempt.claimed : latest(attempt), result)
           : dequeue(runtime, queue, attempt.claimed)
       },
-      confirmed: () => (attempt.isConfirmed = true),
+      confirmed: () => (attempt.confirmed = result ? 'with-result' : 'without-result'),
+      withResult: (own) => confirming(confirmedResult({ id, token: version, result: own })),
     })
+    const claim = claimOf(store, [{ key, version }], lease.signal, confirming())
     // In an application queue (`keepsResults`), `job.signal` is the signal of this attempt. In a saga's internal queue
     // it stays the lease's signal, because a saga can keep running after its job handler has returned.
     if (keepsResults)
       Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
     const report = (progress: unknown): Promise<void> => {
       attempt.progress ??= new ProgressWriter(this.#context, {
-        ...{ queue, id, claim: { key, version }, ttlMs: batchSize > 1 ? BATCH_PROGRESS_TTL_MS : undefined },
-        isConfirmed: async () => attempt.isConfirmed || isPending(this.#context, queue, attempt.claimed),
+        queue,
+        id,
+        claim: { key, version },
+        ttlMs: batches && BATCH_PROGRESS_TTL_MS,
+        isConfirmed: async () =>
+          (attempt.confirmed ?? (await readConfirmed(this.#context, queue, attempt.claimed))) !== undefined,
       })
       if (attempt.hasEnded) attempt.progress.end()
       return attempt.progress.report(progress)
@@ -221,18 +284,16 @@ export class JobExecutor<Data, Result> {
     if (endedBy === 'cancelled') return undefined
     const claimed = latest(attempt)
     if (endedBy === 'released') {
-      const requeued = enqueue(queue, { ...claimed, begun: claimed.begun - 1, expiresAt: undefined })
-      const operations: Operation[] = [
-        { kind: 'delete', key: claimed.key },
-        ...requeued,
+      const operations = [
+        ...unclaim(queue, { ...claimed, expiresAt: undefined }),
         ...putProgress(queue, claimed),
       ]
-      return !attempt.isConfirmed && { operations }
+      return !attempt.confirmed && { operations }
     }
     const requested =
       attempt.snooze ?? (error instanceof Snooze ? error : await this.#policy.requestedAction(error, job))
     return (
-      !attempt.isConfirmed &&
+      !attempt.confirmed &&
       this.#failures.completionOf({ ...claimed, expiresAt: undefined }, error, requested)
     )
   }
@@ -244,50 +305,67 @@ export class JobExecutor<Data, Result> {
     if (wasOpen) onBreakerChange()
   }
 
-  #encode({ id, callback }: ClaimedJob, result: Result): EncodedOutcome {
-    const { where, task } = this.#dependencies
+  #encode({ claimed, confirmed }: Attempt, result: Result): EncodedOutcome {
+    const { where } = this.#dependencies
+    const { id } = claimed
+    if (keepMsOf(this.#outcomes, claimed) === 0 && claimed.callback === undefined) return NOT_KEPT
+    if (result === undefined || confirmed === 'with-result') return NO_RESULT
     try {
-      return resultOf(task.keepMs === 0 && callback === undefined ? undefined : result)
+      return resultOf(result)
     } catch (err) {
       const message = `${where}: job ${id} is done, but its result cannot be stored: ${errorText(err)}`
       logOf(this.#context).warn({ event: 'result-lost', where, job: id, err }, message)
-      return lostResult(errorText(err))
+      return unstorableResult(errorText(err))
     }
   }
 
   /**
-   * Stores the outcome of an attempt. Returns false if the handler had already completed the job with `tx.confirm`. The
-   * worker learns that only here if the confirmation was part of an SQL transaction, or if its response was lost.
+   * Stores the outcome of an attempt, unless the handler has already completed the job with `tx.confirm`. The worker
+   * learns that only here if the confirmation was part of an SQL transaction, or if its response was lost.
    */
-  async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
+  async #store(
+    claimed: ClaimedJob,
+    completion: Completion,
+    marks?: readonly Operation[],
+  ): Promise<WriteOutcome | Confirmed> {
     const { task, where, onKeyReleased } = this.#dependencies
     const { key, version, lease, id } = claimed
-    const stored = await this.#completer.write({ claimed: { key, version }, lease, operations })
+    const { prepare, report } = completion
+    const operations = marks ? withoutRepeats([...completion.operations, ...marks]) : completion.operations
+    const stored = await this.#completer.write({ claimed: { key, version }, lease, operations, prepare })
     if (claimed.slot !== undefined && stored === 'written') onKeyReleased(operations)
-    if (
+    const confirmed =
       stored !== 'written' &&
-      (await this.#completer.read(lease, () => isPending(this.#context, task.queue, claimed)))
-    )
-      return false
+      (await this.#completer.read(lease, () => readConfirmed(this.#context, task.queue, claimed)))
+    if (confirmed) return confirmed
     if (stored !== 'refused') report?.()
     else if (lease.signal.aborted) {
       const message = `${where}: the outcome of job ${id} was discarded, because this process lost its claim: ${UNRESPONSIVE_CAUSES}`
       logOf(this.#context).warn({ event: 'claim-lost', where, job: id }, message)
     }
-    return true
+    return stored
   }
 
-  /**
-   * Stores the handler's result for a job that `tx.confirm` has already completed, whose result was marked as pending
-   * until now.
-   */
-  async #completeConfirmed(claimed: ClaimedJob, outcome: Outcome): Promise<void> {
+  /** Stores what is left for a job that `tx.confirm` has completed: its progress, and its result if that is pending. */
+  async #completeConfirmed(claimed: ClaimedJob, outcome: Outcome, confirmed: Confirmed): Promise<void> {
+    const { where } = this.#dependencies
     if ('error' in outcome)
       this.#failures.report(
         'handler-error',
         claimed,
         outcome.error,
         'is confirmed and will not be retried, but its handler threw',
+      )
+    const operations = endProgress(this.#outcomes, claimed)
+    if (confirmed === 'with-result') {
+      if (operations.length > 0) await this.#completer.write({ lease: claimed.lease, operations })
+      return
+    }
+    if ('value' in outcome && outcome.value !== NO_RESULT && outcome.value !== NOT_KEPT)
+      logOf(this.#context).warnOnce(
+        { event: 'result-not-confirmed', where, job: claimed.id },
+        `${where}: the handler returned a result after tx.confirm(job), and a crash between the two would lose it: use tx.confirm(job, { result })`,
+        `result-not-confirmed ${where}`,
       )
     const value =
       'value' in outcome
@@ -301,7 +379,7 @@ export class JobExecutor<Data, Result> {
       operations: [
         resultRow(this.#outcomes, claimed, value),
         ...callbackRows(this.#outcomes, claimed, value),
-        ...endProgress(this.#outcomes, claimed),
+        ...operations,
       ],
     })
   }

@@ -7,8 +7,8 @@ import { errorText } from '../core/error-text.ts'
 import type { FailureAction, FailurePolicy } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
-import { deadLetterOf } from './dead-letters.ts'
-import { reschedule } from './job-moves.ts'
+import { deadLetterOf, displaceDeadLetter } from './dead-letter/dead-letter-rows.ts'
+import { postpone, reschedule } from './job-moves.ts'
 import { completionOperations, failureOf, type Outcomes } from './job-outcome.ts'
 import type { FailedAttempt, StoredJob } from './job-rows.ts'
 
@@ -26,6 +26,8 @@ const ERROR_CHARACTERS_MAX = 2_000
 /** The writes that end an attempt. */
 export interface Completion {
   readonly operations: readonly Operation[]
+  /** Must succeed before the operations are committed. It may be repeated. */
+  readonly prepare?: (() => Promise<void>) | undefined
   /** Called once the operations are stored. */
   readonly report?: () => void
 }
@@ -40,6 +42,12 @@ export class Snooze extends Error {
     this.snoozeMs = snoozeMs
   }
 }
+
+/** Requeues a job whose batch has failed through no job's fault. Unlike after a snooze, it may share a batch again. */
+export class Rebatch extends Snooze {}
+
+/** The error of a job that was claimed with no attempt left. That claim is not an attempt. */
+export class AttemptsUsed extends Error {}
 
 interface Dependencies {
   readonly where: string
@@ -61,18 +69,25 @@ export class JobFailures {
     this.#dependencies = dependencies
   }
 
-  /** Returns the writes that end a failed attempt. The attempt count in `claimed` already includes that attempt. */
-  completionOf(claimed: StoredJob, error: unknown, requested: FailureAction): Completion {
+  /** Returns the writes that end a failed attempt. The attempt count in `found` already includes that attempt. */
+  completionOf(found: StoredJob, error: unknown, requested: FailureAction): Completion {
+    const isExhausted = error instanceof AttemptsUsed
+    const action = isExhausted && requested !== 'skip' ? 'fail' : requested
+    const claimed = isExhausted ? { ...found, begun: found.begun - 1 } : found
     const { where, outcomes, policy } = this.#dependencies
     const { runtime } = this.#context
     const nowMs = runtime.clock.wallMs()
-    const decision = policy.decide(requested, { ...claimed, counted: claimed.begun }, () =>
+    const decision = policy.decide(action, { ...claimed, counted: claimed.begun }, () =>
       this.#record(claimed, error),
     )
     const { counted: begun, spared, failedAt } = decision.counts
-    const counted = { ...claimed, begun, spared, failedAt, isLost: false }
+    const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
+    const retry = (job: StoredJob, delayMs: number): Operation[] =>
+      job.isUnordered
+        ? postpone(runtime, outcomes.queue, job, nowMs + delayMs)
+        : reschedule(outcomes.queue, job, nowMs + delayMs)
     if (decision.action === 'retry' && decision.isSnoozed)
-      return { operations: reschedule(outcomes.queue, counted, nowMs + decision.delayMs) }
+      return { operations: retry({ ...counted, isSnoozed: !(error instanceof Rebatch) }, decision.delayMs) }
     const last = truncated(errorText(error), ERROR_CHARACTERS_MAX)
     const details = errorDetails(error, runtime)
     const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }
@@ -86,13 +101,17 @@ export class JobFailures {
       )
     if (decision.action === 'retry')
       return {
-        operations: reschedule(outcomes.queue, job, nowMs + decision.delayMs),
+        operations: retry(job, decision.delayMs),
         report: warn('and will be retried'),
       }
     const operations = completionOperations(outcomes, job, failureOf(last, details))
     if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
-    operations.push(deadLetterOf(outcomes.queue, job, nowMs, details))
-    return { operations, report: () => this.report('dead-letter', claimed, error, 'was dead-lettered') }
+    operations.push(...deadLetterOf(outcomes.queue, job, nowMs, details))
+    return {
+      operations,
+      prepare: job.isOnce ? () => displaceDeadLetter(this.#context, outcomes.queue, claimed) : undefined,
+      report: () => this.report('dead-letter', claimed, error, 'was dead-lettered'),
+    }
   }
 
   report(kind: Trouble['kind'], { id }: StoredJob, error: unknown, what: string): void {

@@ -2,6 +2,7 @@ import type { Claim } from '../core/claim/claim.ts'
 import type { AfterError, BackoffMs } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
+import type { StoredJob } from './job-rows.ts'
 import type { PerKey } from './keys/key-limits.ts'
 
 /** The job that a handler receives. This process holds a claim on it. */
@@ -32,10 +33,15 @@ export interface WorkOptions<Data = unknown> {
   /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
   readonly backoffMs?: BackoffMs | undefined
   /**
-   * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, the attempt fails with
-   * `timeout`, and its concurrency slot is freed. The store refuses a later `tx.confirm`.
+   * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, and the attempt fails with
+   * `timeout`. The store refuses a later `tx.confirm`.
    */
   readonly timeoutMs?: number | undefined
+  /**
+   * How long a handler that was cancelled or has timed out may take to return (default 30 seconds). Until then it keeps
+   * its concurrency slots, and holds back the compensation of its saga.
+   */
+  readonly graceMs?: number | undefined
   /**
    * How long the circuit breaker protects a job, counted from the job's first failure (default one hour). The breaker
    * opens when several different jobs fail in a row. While it is open, failures do not count toward `attempts`, and
@@ -67,8 +73,8 @@ export interface Task<Data, Result> {
   readonly keepMs?: number | undefined
   readonly perKey?: PerKey | undefined
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
-  /** The number of jobs per call of the handler (default 1). */
-  readonly batchSize?: number
+  /** Set if the handler receives several jobs per call. */
+  readonly batches?: Batches | undefined
   /** Calls the handler. */
   readonly run: (job: Job<Data>, control: AttemptControl) => Result | Promise<Result>
 }
@@ -77,7 +83,33 @@ export interface Task<Data, Result> {
 export interface AttemptControl {
   /** The `traceparent` of the span that added the job. */
   readonly trace: string | undefined
-  readonly isRetry: boolean
+  /** The job's place in its batch, if the worker runs batches. */
+  readonly member: BatchMember | undefined
   /** Starts the timer that interrupts this attempt after the worker's `timeoutMs`. */
   startTimeout(): void
+}
+
+/** What a worker needs to know of its batches, in order to claim only jobs that it can start. */
+export interface Batches {
+  readonly size: number
+  readonly waitMs: number
+  /** How many more batches can start now. */
+  readonly free: number
+  /** How many jobs without a key the free batches will probably take. */
+  readonly capacity: number
+  /** How many more jobs fit into the open batch of jobs without a key. */
+  readonly room: number
+  /** The size of the largest batch that may contain this job. */
+  sizeFor(job: StoredJob): number
+  accepts(job: StoredJob): boolean
+  join(job: StoredJob): BatchMember
+  /** Keeps the batches open until the result is disposed, so that several claims can fill them. */
+  hold(): Disposable
+}
+
+export interface BatchMember {
+  /** Passes the job to its batch, and settles with the job's outcome. */
+  run(job: Job<unknown>, control: AttemptControl): Promise<unknown>
+  /** Called when the job no longer occupies the worker, whether or not it has run. */
+  leave(): void
 }

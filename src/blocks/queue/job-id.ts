@@ -1,5 +1,5 @@
 import type { BlockRuntime } from '../core/block-context.ts'
-import { type Position, PRIORITY_MAX } from './job-rows.ts'
+import { type JobContent, type Position, PRIORITY_MAX } from './job-rows.ts'
 
 const ORDER_MAX = 36 ** 3 - 1
 /** If the wall clock jumps back by no more than this, timestamps keep increasing, so that jobs keep their order. */
@@ -42,6 +42,15 @@ export function newJobId(
 ): string {
   const position = `${digits(dueAt, 9)}${digits(order, 3)}${digits(priority + PRIORITY_MAX, 1)}`
   return `${position}${digits(random.id() % 36 ** 8, 8)}${hash}`
+}
+
+/**
+ * Distinguishes the jobs that have had the same idempotency key, and so the same id. It is the moment at which the job
+ * was added, and sorts like it. Undefined for a job that an earlier release has moved.
+ */
+export function identityOf({ identity, isMoved, addedAt, order }: Partial<JobContent>): string | undefined {
+  if (identity !== undefined || isMoved || !addedAt || !order) return identity
+  return `${digits(addedAt, 9)}${digits(order, 3)}`
 }
 
 /** Where a job is: its position, and the hash of its key if it has one. */

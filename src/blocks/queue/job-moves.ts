@@ -1,7 +1,7 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
-import { nextMoment } from './job-id.ts'
+import { identityOf, nextMoment } from './job-id.ts'
 import {
   encodeJob,
   encodePosition,
@@ -43,10 +43,14 @@ export function enqueue(queue: string, job: JobContent): Operation[] {
 
 /** Returns the operations that move a job to another due time. A job with a key keeps its per-key concurrency slot. */
 export function reschedule(queue: string, job: StoredJob, dueAt: number): Operation[] {
-  const moved = { ...job, isMoved: true, order: 0, dueAt: Math.ceil(dueAt) }
+  const moved = { ...job, identity: identityOf(job), isMoved: true, order: 0, dueAt: Math.ceil(dueAt) }
   const operations = [...enqueue(queue, moved), putLocator(queue, moved), ...putProgress(queue, job)]
   return [{ kind: 'delete', key: job.key }, ...operations]
 }
+
+/** Like `reschedule`, but frees the job's per-key concurrency slot. */
+export const postpone = (runtime: BlockRuntime, queue: string, job: StoredJob, dueAt: number): Operation[] =>
+  withoutRepeats([...dequeue(runtime, queue, job), ...reschedule(queue, { ...job, slot: undefined }, dueAt)])
 
 /**
  * Returns the operation that stores a job's latest progress report, if any. Progress writes are throttled, so the
@@ -61,8 +65,18 @@ export const putProgress = (
     ? []
     : [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value: progress, ttlMs }]
 
+/** Returns the operations that put a claimed job back at its position, without counting the attempt. */
+export const unclaim = (queue: string, claimed: StoredJob): Operation[] => [
+  { kind: 'delete', key: claimed.key },
+  ...enqueue(queue, { ...claimed, begun: claimed.begun - 1 }),
+]
+
 /** Writes a job as running. */
-export const putRunning = (queue: string, job: JobContent, holder: Holder): Operation => ({
+export const putRunning = (
+  queue: string,
+  job: JobContent,
+  holder: Holder,
+): Operation & { readonly kind: 'put' } => ({
   kind: 'put',
   key: runKey(queue, job),
   value: concatBytes([labelOf(holder), encodeJob(job, job.data)]),

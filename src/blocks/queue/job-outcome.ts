@@ -1,36 +1,36 @@
-import { concatBytes, utf8 } from '../../foundation/bytes.ts'
-import { type ErrorDetails, errorFromDetails } from '../../foundation/error-details.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
-import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
-import type { SharedWatch } from '../core/rows/shared-watch.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { endDebounced } from './debounce.ts'
+import { identityOf } from './job-id.ts'
 import { dequeue, putProgress } from './job-moves.ts'
 import { DATA_BYTES_MAX, type FailedAttempt, rowKey, type StoredJob } from './job-rows.ts'
 
 /** How long the outcome of a job is kept by default. Jobs with an idempotency key use `IDEMPOTENT_TTL_MS` instead. */
 const OUTCOME_TTL_MS = 60 * 60_000
 const IDEMPOTENT_TTL_MS = 24 * 60 * 60_000
-/**
- * How often a caller that waits for a pending result checks whether the job's worker is still alive. Polling is needed
- * because no row of the queue changes when it dies.
- */
-const PENDING_POLL_MS = 1_000
 
 /** The stored outcome of a job. At most one of `result`, `lost`, `error` and `pending` is set. */
-interface JobOutcome {
+export interface JobOutcome {
   readonly result?: unknown
   /**
-   * Set if a remote worker completed the job: the fencing token of its attempt. It is used to recognize and accept a
-   * retried `complete` call.
+   * The fencing token of the attempt, if a remote worker or `tx.confirm` stored the result. The worker recognizes its
+   * own commit by it.
    */
   readonly token?: number
   /** Set if the job succeeded but its result is unavailable: the reason why. */
   readonly lost?: string
+  /** Set with `lost` if the handler returned a value that cannot be stored. */
+  readonly isUnstorable?: boolean
+  /** For a job with an idempotency key: the result of `identityOf`. */
+  readonly identity?: string
+  /** For a job with an idempotency key: its final progress, whose own row the next job with that key would inherit. */
+  readonly progress?: unknown
   /** The last error of a job that failed permanently. */
   readonly error?: string
   readonly details?: ErrorDetails | undefined
@@ -77,8 +77,28 @@ export function resultOf(result: unknown, token?: number): EncodedOutcome {
   return refuseArgument(`it has ${value.length} bytes`, `at most ${DATA_BYTES_MAX} are accepted`)
 }
 
+/** Encodes a result that completes its job. The caller gets the error, so the job is not done without its result. */
+export function confirmedResult({
+  id,
+  token,
+  result,
+}: {
+  readonly id: string
+  readonly token: number
+  readonly result?: unknown
+}): EncodedOutcome {
+  try {
+    return resultOf(result, token)
+  } catch (cause) {
+    if (!(cause instanceof DureError)) throw cause
+    throw new DureError('invalid', `the result of job ${id} cannot be stored: ${cause.message}`, { cause })
+  }
+}
+
 export const lostResult = (lost: string, details?: ErrorDetails): EncodedOutcome =>
   encodeJson({ lost, details })
+
+export const unstorableResult = (lost: string): EncodedOutcome => encodeJson({ lost, isUnstorable: true })
 
 export const failureOf = (error: string, details: ErrorDetails): EncodedOutcome =>
   encodeJson({ error, details })
@@ -94,24 +114,34 @@ export const cancelledMessage = (id: string, reason: string): string =>
 export const expiredError = (id: string): DureError =>
   new DureError('job-expired', `the job ${id} expired: no worker started it within its expiresInMs`)
 
-const ttlMsOf = ({ keepMs }: Outcomes, { isOnce }: CompletedJob): number =>
-  Math.max(Math.ceil(keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)), limits.ttlMsMin)
+/** The `keepMs` that applies to a job. A process that keeps nothing, or has no such option, follows the job's producer. */
+export const keepMsOf = ({ keepMs }: Outcomes, job: CompletedJob): number | undefined =>
+  keepMs || job.keepMs || keepMs
+
+const ttlMsOf = (outcomes: Outcomes, job: CompletedJob): number =>
+  Math.max(
+    Math.ceil(keepMsOf(outcomes, job) ?? (job.isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)),
+    limits.ttlMsMin,
+  )
 
 /**
- * Returns the operation that stores a job's outcome. If the queue keeps no outcomes (`keepMs: 0`), the operation
- * deletes the outcome row instead, to remove any pending-result marker left by `tx.confirm`.
+ * Returns the operation that stores a job's outcome. If neither this process nor the producer keeps outcomes, it deletes
+ * what `tx.confirm` or an earlier job has left. If only the producer does, a short-lived row wakes its `result()`.
  */
 export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: EncodedOutcome): Operation {
   const { runtime, queue, keepMs } = outcomes
   const key = rowKey(queue, 'end', job.id)
-  if (keepMs === 0) return { kind: 'delete', key }
-  const { addedAt = 0, begun = 0, group, failures } = job
+  if (keepMs === 0 && job.keepMs === 0) return { kind: 'delete', key }
+  const { addedAt = 0, begun = 0, group, failures, isOnce, progress } = job
   const times = [addedAt, Math.ceil(runtime.clock.wallMs()), begun] as const
-  const kept: JobOutcome['job'] =
-    group === undefined && failures === undefined ? times : [...times, group, failures]
-  // The outcome is already encoded as JSON, so the `job` field is spliced into those bytes instead of encoding it
-  // again.
-  const head = utf8(`{"job":${JSON.stringify(kept)}${outcome.length > 2 ? ',' : ''}`)
+  const keepsProgress = isOnce && progress !== undefined && progress.length + outcome.length <= DATA_BYTES_MAX
+  const kept: JobOutcome = {
+    job: group === undefined && failures === undefined ? times : [...times, group, failures],
+    identity: isOnce ? identityOf(job) : undefined,
+    progress: keepsProgress ? JSON.parse(text(progress)) : undefined,
+  }
+  // The outcome is already encoded as JSON, so these fields are spliced into its bytes.
+  const head = utf8(`${JSON.stringify(kept).slice(0, -1)}${outcome.length > 2 ? ',' : ''}`)
   return { kind: 'put', key, value: concatBytes([head, outcome.subarray(1)]), ttlMs: ttlMsOf(outcomes, job) }
 }
 
@@ -132,9 +162,10 @@ export function completionOperations(
   job: CompletedJob,
   value: EncodedOutcome,
 ): Operation[] {
-  const { runtime, queue, keepMs } = outcomes
+  const { runtime, queue } = outcomes
   const operations = dequeue(runtime, queue, job)
-  if (keepMs !== 0) operations.push(resultRow(outcomes, job, value))
+  const result = resultRow(outcomes, job, value)
+  if (result.kind === 'put' || job.isOnce) operations.push(result)
   operations.push(...callbackRows(outcomes, job, value))
   if (job.isOnce)
     operations.push({
@@ -151,74 +182,36 @@ export function completionOperations(
 
 /** Makes the progress of a job expire with its outcome. */
 export function endProgress(outcomes: Outcomes, job: CompletedJob): Operation[] {
-  const { queue, keepMs } = outcomes
-  if (job.progress !== undefined && keepMs !== 0) return putProgress(queue, job, ttlMsOf(outcomes, job))
+  const { queue } = outcomes
+  if (job.progress !== undefined && !job.isOnce && keepMsOf(outcomes, job) !== 0)
+    return putProgress(queue, job, ttlMsOf(outcomes, job))
   const hasRow = job.progress !== undefined || job.hasProgress
   return hasRow ? [{ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) }] : []
 }
 
 /**
- * Builds the operations with which `tx.confirm` completes a job. They mark its result as pending, and the worker stores
- * the real result when the handler has returned.
+ * Builds the operations with which `tx.confirm` completes a job. Without `result`, they mark it as pending until the
+ * handler has returned, which may take longer than `keepMs`.
  */
-export const confirmation = (outcomes: Outcomes, job: ClaimedJob): Operation[] =>
-  completionOperations(
-    { ...outcomes, keepMs: outcomes.keepMs || undefined },
-    job,
-    encodeJson({ pending: { session: job.session, token: job.version } }),
-  )
-
-/** Whether this attempt has completed the job with `tx.confirm`, and has not stored a result yet. */
-export async function isPending(context: BlockContext, queue: string, job: ClaimedJob): Promise<boolean> {
-  return (await readOutcome(context, queue, job.id))?.pending?.token === job.version
+export function confirmation(outcomes: Outcomes, job: ClaimedJob, result?: EncodedOutcome): Operation[] {
+  const keepMs = Math.max(ttlMsOf(outcomes, job), result === undefined ? OUTCOME_TTL_MS : 0)
+  const value = result ?? encodeJson({ pending: { session: job.session, token: job.version } })
+  return completionOperations({ ...outcomes, keepMs }, job, value)
 }
 
-/** Waits for the outcome of a job, and retries transient errors of the store. */
-export async function awaitResult<Result>(
-  context: BlockContext,
-  queue: string,
-  id: string,
-  options?: AwaitOptions,
-  shared?: SharedWatch,
-): Promise<Result> {
-  const key = rowKey(queue, 'end', id)
-  let outcome: JobOutcome | undefined
-  const poll = async (call: ReadOptions): Promise<JobOutcome | undefined> => {
-    const before = outcome?.pending
-    // Check the worker's session first, and read the outcome second. A worker stores the result before closing its
-    // session. So if the session is gone and the result is still pending, the result will never arrive.
-    const isGone = before !== undefined && !(await context.store.get(utf8(before.session), call)).exists
-    outcome = await readOutcome(context, queue, id, call)
-    if (outcome?.pending === undefined) return outcome
-    if (before?.token !== outcome.pending.token) return poll(call)
-    return isGone ? { lost: RESULT_LOST_WITH_WORKER } : undefined
-  }
-  const { result, error, lost, details, ended } = await awaitRange(context, rangeOfRow(key), options, {
-    poll,
-    listen: shared && (() => shared.listen(key)),
-    pollMs: () => (outcome?.pending === undefined ? undefined : PENDING_POLL_MS),
-    timeoutMessage: (waitMs) =>
-      `the job ${id} of ${queue} has not finished within ${waitMs} ms: call result() again, or check that a worker is running`,
-  })
-  if (ended === 'cancelled') throw new DureError('job-cancelled', cancelledMessage(id, error!))
-  if (ended === 'expired') throw expiredError(id)
-  const cause = details && errorFromDetails(details)
-  if (error !== undefined)
-    throw new DureError('job-failed', `the job ${id} failed permanently: ${error}`, { cause })
-  if (lost === undefined) return result as Result
-  throw new DureError('invalid', `the job ${id} is done, and its result could not be kept: ${lost}`, {
-    cause,
-  })
-}
+/** How an attempt has completed its job with `tx.confirm`. */
+export type Confirmed = 'with-result' | 'without-result'
 
-async function readOutcome(
+/** Reads whether this attempt has completed the job with `tx.confirm`. */
+export async function readConfirmed(
   { store }: BlockContext,
   queue: string,
-  id: string,
-  call?: ReadOptions,
-): Promise<JobOutcome | undefined> {
-  const stored = await store.get(rowKey(queue, 'end', id), call)
-  return stored.value && decodeOutcome(queue, id, stored.value)
+  { id, version }: ClaimedJob,
+): Promise<Confirmed | undefined> {
+  const { value } = await store.get(rowKey(queue, 'end', id))
+  const outcome = value && decodeOutcome(queue, id, value)
+  if (outcome?.pending?.token === version) return 'without-result'
+  return outcome?.token === version ? 'with-result' : undefined
 }
 
 export function decodeOutcome(queue: string, id: string, value: Uint8Array): JobOutcome {

@@ -7,6 +7,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 
 /** The key part that gives the kind of a row. `DESIGN.md` describes each kind. */
 export type RowKind =
+  | 'aborted'
   | 'activity'
   | 'callback'
   | 'cancel'
@@ -93,6 +94,16 @@ export interface JobMetadata {
   readonly by?: Holder | undefined
   /** Whether the worker of the latest attempt lost its claim. */
   readonly isLost?: boolean | undefined
+  /** The number of consecutive attempts whose worker lost its claim. */
+  readonly losses?: number | undefined
+  /** Set from a lost claim until the handler runs again. A claim that is lost meanwhile uses no attempt. */
+  readonly isRecovering?: boolean | undefined
+  /** Whether the job has been snoozed, and so no longer shares a batch. */
+  readonly isSnoozed?: boolean | undefined
+  /** The result of `identityOf`, stored once the job has left its first position. */
+  readonly identity?: string | undefined
+  /** For a job with a key, the version of the commit that added it. It is stored from the first attempt on. */
+  readonly addedIn?: number | undefined
   /** The errors of the first and the latest failed attempt. */
   readonly errors?: readonly [first: string, last: string] | undefined
   /** The latest error, with its stack. */
@@ -138,8 +149,10 @@ export interface JobMetadata {
   readonly trace?: string | undefined
   /** The job's `key` in the public API. */
   readonly group?: string | undefined
-  /** The number of the per-key concurrency slot that the job holds, from its first attempt until it ends. */
+  /** The number of the per-key concurrency slot that the job holds. */
   readonly slot?: number | undefined
+  /** Whether the job's key has several slots. It then has no order to keep, so a waiting retry gives up its slot. */
+  readonly isUnordered?: boolean | undefined
 }
 
 /** A job that has yet to be written to a row. */
@@ -203,8 +216,10 @@ export const runKey = (queue: string, position: Position): Uint8Array =>
 export const isDue = ({ dueAt, addedAt }: Pick<JobContent, 'dueAt' | 'addedAt'>, nowMs: number): boolean =>
   dueAt <= Math.max(nowMs, addedAt)
 
-export const isExpired = ({ expiresAt, begun }: JobMetadata, nowMs: number): boolean =>
-  expiresAt !== undefined && begun === 0 && nowMs > expiresAt
+export const isExpired = (
+  { expiresAt, begun }: Pick<JobMetadata, 'expiresAt' | 'begun'>,
+  nowMs: number,
+): boolean => expiresAt !== undefined && begun === 0 && nowMs > expiresAt
 
 /** The value of a job row: the metadata as JSON, a newline, and the encoded data. */
 export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data: Uint8Array): Uint8Array {
@@ -217,6 +232,9 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
     isOnce: job.isOnce || undefined,
     by: job.by,
     isLost: job.isLost || undefined,
+    losses: job.losses || undefined,
+    isRecovering: job.isRecovering || undefined,
+    isSnoozed: job.isSnoozed || undefined,
     errors: job.errors,
     details: job.details,
     failures: job.failures,
@@ -229,6 +247,9 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
     trace: job.trace,
     group: job.group,
     slot: job.slot,
+    isUnordered: job.isUnordered || undefined,
+    identity: job.identity,
+    addedIn: job.addedIn,
   }
   return concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data])
 }
@@ -260,6 +281,25 @@ export function decodeMetadata<Metadata extends JobMetadata>({
     return { metadata, data: value.subarray(end + 1) }
   } catch (cause) {
     throw notAJob(key, cause)
+  }
+}
+
+/** The start of a job's row that `peekJob` needs, unless its id or debounce key is unusually long. */
+export const PEEK_BYTES = 512
+const PEEKED =
+  /"addedAt":(\d+),"begun":(\d+)(?:.*?"expiresAt":([\d.]+))?(?:.*?"debounce":(\{"key":".*?","latestAt":[\d.]+\}))?/
+
+/** Reads the fields that decide the state of a waiting job, from a value that may be truncated or malformed. */
+export function peekJob(
+  value: Uint8Array,
+): Pick<JobMetadata, 'addedAt' | 'begun' | 'expiresAt' | 'debounce'> {
+  const head = Buffer.from(value.subarray(0, PEEK_BYTES)).toString()
+  const [, addedAt = 0, begun = 0, expiresAt, debounce] = PEEKED.exec(head) ?? []
+  return {
+    addedAt: Number(addedAt),
+    begun: Number(begun),
+    expiresAt: expiresAt === undefined ? undefined : Number(expiresAt),
+    debounce: debounce && JSON.parse(debounce),
   }
 }
 

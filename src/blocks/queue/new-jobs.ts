@@ -36,7 +36,7 @@ export interface JobOptions {
   readonly debounce?: Debounce
   /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
   readonly priority?: number
-  /** Deduplicates jobs: adding a job with the same key has no effect until a day after the first one has finished. */
+  /** Deduplicates jobs: adding a job with the same key has no effect until a day after the first one has finished. Cancelling frees the key. */
   readonly idempotencyKey?: string
   /** The key for round-robin and for the `perKey` limits. It replaces the result of the queue's `key` function. */
   readonly key?: string
@@ -121,7 +121,7 @@ export function newJob(
     callback,
     trace: currentTraceParent(),
     expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,
-    keepMs: keepMs || undefined,
+    keepMs,
     debounce: debounce && {
       key: group === undefined ? debounce.key : `${debounce.key}\0${hashOf(group)}`,
       latestAt: addedAt + debounce.delayMsMax,

@@ -2,11 +2,52 @@ import type { BlockContext } from '../core/block-context.ts'
 import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
 import { logOf } from '../core/monitor.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { startDebounced } from './debounce.ts'
+import type { Requeue } from './claim/job-recovery.ts'
+import { postponedUntil, readDebounced, startDebounced } from './debounce.ts'
 import type { Completion } from './job-failures.ts'
-import { dequeue, reschedule, withoutRepeats } from './job-moves.ts'
+import { AttemptsUsed } from './job-failures.ts'
+import { postpone } from './job-moves.ts'
 import { completionOperations, expiredOutcome, type Outcomes } from './job-outcome.ts'
-import { isExpired, rowKey } from './job-rows.ts'
+import { isExpired, rowKey, type StoredJob } from './job-rows.ts'
+
+/**
+ * A job that was chosen in time still starts if its claim takes this long. In an overloaded queue, the first job is always
+ * about to expire.
+ */
+const CLAIM_DELAY_MS_MAX = 1_000
+
+interface Target {
+  readonly outcomes: Outcomes
+  readonly where: string
+}
+
+export const mayBeDismissed = ({ debounce, expiresAt }: StoredJob): boolean =>
+  debounce !== undefined || expiresAt !== undefined
+
+/**
+ * Returns the writes for a due job that must not start, because it has expired or a debounce postpones it. Workers ask
+ * before they charge any limit.
+ */
+export async function dismissalOf(
+  context: BlockContext,
+  target: Target,
+  job: StoredJob,
+): Promise<Requeue | undefined> {
+  const { runtime } = context
+  const { queue } = target.outcomes
+  if (isExpired(job, runtime.clock.wallMs())) return { row: job, ...expiryOf(context, target, job) }
+  const dueAt =
+    job.debounce && postponedUntil(await readDebounced(context, queue, job), runtime.clock.wallMs())
+  return dueAt === undefined ? undefined : { row: job, operations: postpone(runtime, queue, job, dueAt) }
+}
+
+function expiryOf(context: BlockContext, { outcomes, where }: Target, job: StoredJob): Completion {
+  const message = `${where}: job ${job.id} expired before its first attempt`
+  return {
+    operations: completionOperations(outcomes, job, expiredOutcome()),
+    report: () => logOf(context).warn({ event: 'job-expired', where, job: job.id }, message),
+  }
+}
 
 /**
  * Whether a claimed job needs `prepareJob` before it runs: it is debounced, can expire, or may have stored progress.
@@ -21,29 +62,16 @@ export const needsPreparation = ({ debounce, expiresAt, hasProgress, isLost }: C
  */
 export async function prepareJob(
   context: BlockContext,
-  { outcomes, where }: { readonly outcomes: Outcomes; readonly where: string },
+  target: Target,
   found: ClaimedJob,
 ): Promise<ClaimedJob | Completion | undefined> {
-  const { queue } = outcomes
+  const { queue } = target.outcomes
   const unstarted = { ...found, begun: found.begun - 1 }
-  if (isExpired(unstarted, context.runtime.clock.wallMs())) {
-    const message = `${where}: job ${found.id} expired before its first attempt`
-    return {
-      operations: completionOperations(outcomes, unstarted, expiredOutcome()),
-      report: () => logOf(context).warn({ event: 'job-expired', where, job: found.id }, message),
-    }
-  }
+  if (isExpired(unstarted, context.runtime.clock.wallMs() - CLAIM_DELAY_MS_MAX))
+    return expiryOf(context, target, unstarted)
   const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
   if (started === undefined) return undefined
-  if (typeof started === 'number') {
-    const released = dequeue(context.runtime, queue, found)
-    return {
-      operations: withoutRepeats([
-        ...released,
-        ...reschedule(queue, { ...unstarted, slot: undefined }, started),
-      ]),
-    }
-  }
+  if (typeof started === 'number') return { operations: postpone(context.runtime, queue, unstarted, started) }
   if (!found.hasProgress && !found.isLost) return started
   return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
 }
@@ -54,8 +82,8 @@ export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempt
   const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
   // The last attempt failed normally, and a retry was scheduled. So the job is over the limit only because `attempts`
   // has been lowered since then.
-  if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
-  throw new Error(
+  if (!isLost) throw new AttemptsUsed(`${used}; the last one failed with: ${errors?.[1]}`)
+  throw new AttemptsUsed(
     `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,
   )
 }

@@ -5,9 +5,7 @@ import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
-import { callNames } from '../../ports/key-value/names.ts'
-import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpan, inSpanOf } from '../../tracing/in-span.ts'
 import { messageSpan } from '../../tracing/message-span.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -26,21 +24,17 @@ import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { BatchCollector, type BatchHandler, type WorkManyOptions } from './batch-collector.ts'
-import {
-  type DeadLetter,
-  type DeadLetterOptions,
-  readDeadLetters,
-  resolveDeadLetters,
-} from './dead-letters.ts'
+import { type DeadLetter, type DeadLetterOptions, readDeadLetters } from './dead-letter/dead-letters.ts'
+import { resolveDeadLetters } from './dead-letter/resolve-dead-letters.ts'
 import { addDebounced } from './debounce.ts'
+import { type AwaitedJob, awaitResult } from './handle/await-result.ts'
 import { clearQueue, removeQueue } from './handle/clear-queue.ts'
-import { awaitUnlessExpired, JobHandle, type QueueAccess } from './handle/job-handle.ts'
+import { JobHandle, type QueueAccess } from './handle/job-handle.ts'
 import { type ListedJob, type ListJobsOptions, listJobs } from './handle/list-jobs.ts'
 import type { JobSource } from './job-callback.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
-import { nextMoment } from './job-id.ts'
-import { awaitResult } from './job-outcome.ts'
+import { identityOf, nextMoment } from './job-id.ts'
 import { partRange, rowKey } from './job-rows.ts'
 import {
   checkKeyOptions,
@@ -61,30 +55,19 @@ import {
   type NewJob,
   newJob,
 } from './new-jobs.ts'
-import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
+import { foreignAddOptions } from './option-advice.ts'
+import {
+  type AddManyOptions,
+  type AddOptions,
+  checkQueueOptions,
+  parseAddOptions,
+  type QueueOptions,
+} from './queue-options.ts'
 import { refuseFilters } from './refuse-filters.ts'
 import { RemoteJobs } from './remote/remote-jobs.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
-export interface QueueOptions<Data> extends KeyOptions<Data> {
-  /** Validates the data of jobs. Any Standard Schema library works, such as Zod or Valibot. */
-  readonly schema?: StandardSchema<Data>
-  /**
-   * How long a job's result is kept (default an hour, or a day if the job has an idempotency key). With 0, results are
-   * not stored, which saves a write per job, and `result()` throws.
-   */
-  readonly keepMs?: number | undefined
-}
-
-export interface AddOptions extends JobOptions, CallOptions {}
-
-export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey' | 'debounce'> {
-  /** Returns the idempotency key of each job. */
-  readonly idempotencyKey?: (data: Data) => string
-}
-
 const PAUSE_ADVICE = 'to hold back the jobs of one key, call job.snooze() in their handler'
-const addNames = { ...jobNames, ...callNames, tx: true } as const
 /**
  * Maximum number of concurrent `result` calls that each open a watch on their own job. Further calls share one watch on
  * all outcomes of the queue.
@@ -145,14 +128,8 @@ export class Queue<Data, Result = void> {
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: QueueOptions<Data> = {}) {
     checkResourceName('queue', name)
-    checkOptionNames(context, options, {
-      call: 'dure.queue',
-      names: { schema: true, key: true, perKey: true, keepMs: true },
-      foreign: foreignQueueOptions,
-    })
+    checkQueueOptions(context, options)
     const { schema, keepMs } = options
-    if (keepMs !== undefined && !(Number.isFinite(keepMs) && keepMs >= 0 && keepMs <= limits.ttlMsMax))
-      refuseArgument(`keepMs is ${described(keepMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
     this.#keys = checkKeyOptions(options)
     this.#keepMs = keepMs
     this.name = name
@@ -162,9 +139,11 @@ export class Queue<Data, Result = void> {
     this.#codec = jsonCodec(schema)
     this.#outcomeWatch = new SharedWatch(context, partRange(name, 'end'))
     this.#access = {
-      ...{ context, queue: name, keepMs },
+      context,
+      queue: name,
+      keepMs,
       read: (bytes) => this.#read(bytes),
-      awaitResult: (id, wait) => this.result(id, wait),
+      awaitResult: (job, wait) => this.#awaitResult(job, wait),
     }
     const capture = this.#capture.bind(this)
     this.schedules = new StoredSchedules(context, { name, capture, read: this.#access.read })
@@ -181,7 +160,7 @@ export class Queue<Data, Result = void> {
   /** Overload for callers whose `tx` may be undefined. */
   add(data: Data, options: AddOptions & Partial<JoinOptions>): Promise<AddedJob<Result> | undefined>
   async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
-    const { tx, call, rest } = this.#parseOptions('queue.add', options)
+    const { tx, call, rest } = parseAddOptions(this.#context, 'queue.add', options)
     if (tx !== undefined && isDureTx(tx)) return tx.add(this, data as never, rest)
     const content = await this.#capture(data, rest)
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
@@ -221,7 +200,7 @@ export class Queue<Data, Result = void> {
     all: Iterable<Data>,
     options: AddManyOptions<Data> & Partial<JoinOptions> = {},
   ): Promise<unknown> {
-    const { tx, call, rest } = this.#parseOptions('queue.addMany', options)
+    const { tx, call, rest } = parseAddOptions(this.#context, 'queue.addMany', options)
     if (typeof all !== 'object' || all === null || !(Symbol.iterator in all)) {
       throw new DureError(
         'invalid',
@@ -270,15 +249,18 @@ export class Queue<Data, Result = void> {
 
   /** Waits for the result of a job by its id. Unlike `get(id).result()`, it also waits for a job that has yet to be added. */
   async result(id: string, options?: AwaitOptions): Promise<Result> {
-    if (this.#keepMs === 0)
+    return this.#awaitResult({ id: resolvedId(rowKey(this.name, 'used'), id) }, options)
+  }
+
+  async #awaitResult(job: AwaitedJob, options?: AwaitOptions): Promise<Result> {
+    if (this.#keepMs === 0 && (await this.get(job.id).state())?.state !== 'failed')
       refuseArgument(
         `the queue ${this.name} keeps no results`,
         'raise its keepMs to wait for the result of a job',
       )
-    const jobId = resolvedId(rowKey(this.name, 'used'), id)
     const shared = ++this.#resultWaiters > OWN_WATCHES_MAX ? this.#outcomeWatch : undefined
     try {
-      return await awaitResult<Result>(this.#context, this.name, jobId, options, shared)
+      return await awaitResult<Result>(this.#access, job, options, shared)
     } finally {
       this.#resultWaiters--
     }
@@ -319,14 +301,22 @@ export class Queue<Data, Result = void> {
   async workMany(handler: BatchHandler<Data, Result>, options: WorkManyOptions<Data>): Promise<Closable> {
     checkHandler(handler)
     checkWorkOptions(this.#context, 'queue.workMany', options, { size: true, waitMs: true })
-    const batches = new BatchCollector(this.#context, handler, options, this.#keys.perKey?.concurrency)
+    const { runtime, isTraced } = this.#context
+    // A test clock waits for the handler, but not for jobs whose batch is filling.
+    const observed: typeof handler = (jobs) =>
+      runtime.observeHandler?.(messageSpan('process', this.name, jobs[0]!), async () => handler(jobs)) ??
+      handler(jobs)
+    const batches = new BatchCollector(this.#context, this.name, observed, options)
     return this.#startWorker(
       { ...options },
       {
-        batchSize: options.size,
+        batches,
         run: (job, control) =>
-          inSpanOf(this.#context, control.trace, messageSpan('process', this.name, job), () =>
-            batches.add(job, control),
+          inSpanOf(
+            { isTraced },
+            control.trace,
+            messageSpan('process', this.name, job),
+            () => control.member!.run(job, control) as Promise<Result>,
           ),
         onStop: () => batches.flush(),
       },
@@ -335,7 +325,7 @@ export class Queue<Data, Result = void> {
 
   async #startWorker(
     options: WorkOptions<Data>,
-    { onStop, ...running }: Pick<Task<Data, Result>, 'run' | 'batchSize'> & { readonly onStop?: () => void },
+    { onStop, ...running }: Pick<Task<Data, Result>, 'run' | 'batches'> & { readonly onStop?: () => void },
   ): Promise<Closable> {
     const { queue, keepMs, read } = this.#access
     const { perKey } = this.#keys
@@ -370,7 +360,7 @@ export class Queue<Data, Result = void> {
     await this.#context.store.delete(rowKey(this.name, 'halt'), options)
   }
 
-  /** Counts the jobs by state. It reads the row key of every job, but no job data. */
+  /** Counts the jobs by state. It reads the first bytes of every job. */
   async count(options?: CallOptions): Promise<JobCounts> {
     refuseFilters('queue.count', options, 'queue.list() selects jobs by key and state')
     return countJobs(this.#context, this.name, options)
@@ -382,7 +372,7 @@ export class Queue<Data, Result = void> {
   }
 
   /**
-   * Enqueues every dead letter again, once, and returns how many. It commits in batches: after an error some may have
+   * Enqueues every dead letter again, those of one key in their original order, and returns how many. It commits in batches: after an error some may have
    * been replayed, and another call replays the rest.
    */
   replayDeadLetters(options?: CallOptions): Promise<number> {
@@ -442,16 +432,6 @@ export class Queue<Data, Result = void> {
     return false
   }
 
-  #parseOptions<Key>(
-    call: string,
-    options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
-  ) {
-    checkOptionNames(this.#context, options, { call, names: addNames, foreign: foreignAddOptions })
-    const { tx, signal, timeoutMs } = options
-    validateCallOptions({ signal, timeoutMs })
-    return { tx, call: { signal, timeoutMs }, rest: jobOptionsOf(options) }
-  }
-
   /** Captures the job's data, key and timestamp before the first `await`, so later mutations have no effect. */
   async #capture(data: Data, { key }: Pick<JobOptions, 'key'>): Promise<Captured> {
     const moment = nextMoment(this.#context.runtime)
@@ -462,8 +442,13 @@ export class Queue<Data, Result = void> {
     return newJob(this.#context.runtime, this.name, { ...captured, keepMs: this.#keepMs }, options)
   }
 
-  #added({ id, stored: { expiresAt } }: NewJob, isDuplicate: boolean): AddedJob<Result> {
-    return { id, isDuplicate, result: (options) => awaitUnlessExpired(this.#access, id, expiresAt, options) }
+  #added({ id, stored }: NewJob, isDuplicate: boolean): AddedJob<Result> {
+    const job = {
+      id,
+      isAdded: true,
+      identity: stored.isOnce && !isDuplicate ? identityOf(stored) : undefined,
+    }
+    return { id, isDuplicate, result: (options) => this.#awaitResult(job, options) }
   }
 
   async #read(bytes: Uint8Array): Promise<Data> {

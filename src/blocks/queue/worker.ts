@@ -9,7 +9,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
+import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
 import { runSchedules } from '../stored-schedule/schedule-runner.ts'
@@ -19,7 +19,7 @@ import { type AddOutcome, JobClaimer } from './claim/job-claimer.ts'
 import { malformedRowHandler } from './claim/malformed-rows.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
 import { JobExecutor } from './job-executor.ts'
-import type { Task, WorkOptions } from './job-handler.ts'
+import type { Batches, Task, WorkOptions } from './job-handler.ts'
 import type { NewJob } from './new-jobs.ts'
 import { foreignWorkOptions } from './option-advice.ts'
 
@@ -28,6 +28,7 @@ const workNames: Names<WorkOptions> = {
   attempts: true,
   backoffMs: true,
   timeoutMs: true,
+  graceMs: true,
   outageMs: true,
   perSecond: true,
   onError: true,
@@ -51,6 +52,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #inFlight = new Set<Promise<void>>()
   readonly #claimLoop: Promise<void>
   readonly #slots: ConcurrencySlots
+  readonly #batches: Batches | undefined
   /**
    * The async context in which handlers run. Without it, a handler started directly by `add` would inherit the caller's
    * `AsyncLocalStorage` state, such as its current lock or job.
@@ -69,7 +71,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
     options: WorkOptions<Data>,
   ) {
     checkWorkLimits(options)
-    const { queue, batchSize = 1, block = { kind: 'queue', name: queue } } = task
+    const { queue, batches, perKey, keepMs, block = { kind: 'queue', name: queue } } = task
     const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, outageMs, perSecond, onTrouble } = options
     const where = `${block.kind} ${block.name}`
     const breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
@@ -79,9 +81,19 @@ export class Worker<Data, Result> implements AsyncDisposable {
     this.#where = where
     this.#breaker = breaker
     this.#background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
-    this.#slots = new ConcurrencySlots(concurrency * batchSize)
+    // A batch that is filling does not count towards the concurrency.
+    const calls = concurrency + (batches?.waitMs ? 1 : 0)
+    this.#slots = new ConcurrencySlots(calls * (batches?.size ?? 1), () => batches?.free === 0)
+    this.#batches = batches
     this.#claimer = new JobClaimer(context, session, {
-      ...{ queue, where, perSecond, breaker, batchSize, perKey: task.perKey, slots: this.#slots },
+      queue,
+      where,
+      perSecond,
+      breaker,
+      batches,
+      perKey,
+      keepMs,
+      slots: this.#slots,
       start: (job) => this.#track(this.#work(job)),
       mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
       onMalformed: malformedRowHandler(context, { ...task, where, onTrouble }),
@@ -93,6 +105,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
       where,
       background: this.#background,
       breaker,
+      closing: this.#closing.signal,
       onBreakerChange,
       onKeyReleased: (operations) => {
         for (const { kind, key } of operations) if (kind === 'put') this.#claimer.noticeWritten(key)
@@ -195,15 +208,17 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 
   #work(job: ClaimedJob): Promise<void> {
-    const freeSlot = this.#slots.releaser()
-    if (!this.#breaker.isOpen || !this.#breaker.holdsBack({ ...job, counted: job.begun - 1 }))
-      return this.#executor.execute(job, freeSlot)
-    this.#breaker.startProbe()
-    this.#isProbing = true
-    return this.#executor.execute(job, () => {
-      this.#isProbing = false
-      freeSlot()
-    })
+    const release = this.#slots.releaser()
+    const member = this.#batches?.join(job)
+    const isProbe = this.#breaker.isOpen && this.#breaker.holdsBack({ ...job, counted: job.begun - 1 })
+    if (isProbe) this.#breaker.startProbe()
+    this.#isProbing ||= isProbe
+    const free = (): void => {
+      if (isProbe) this.#isProbing = false
+      member?.leave()
+      release()
+    }
+    return this.#executor.execute(job, { free, member })
   }
 
   #breakerChanged(error: unknown): void {
@@ -243,5 +258,6 @@ export function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
   if (!(perSecond > 0 && perSecond < Number.POSITIVE_INFINITY)) {
     refuseArgument(`perSecond is ${described(perSecond)}`, 'use a number above 0')
   }
+  if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
   checkFailureOptions(options)
 }

@@ -135,28 +135,72 @@ test('results outlast their retention and the removal of the queue while no saga
     expect(await run.result()).toEqual([-1, -2, -3])
   }))
 
-test('a confirmed job reports its result, or undefined with a warning if its worker dies first', () =>
+test.each([
+  ['confirmed with the job', true, true, [10, 20]],
+  ['lost, and not read', false, false, 2],
+  ['lost, and read', false, true, expect.stringMatching(/was undone.*index 1.*tx.confirm\(job, \{ result/)],
+])('a crash after tx.confirm never gives the saga a wrong result: %s', (_, withResult, reads, expected) =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
-    const saga = dure.saga('pay', async (steps) =>
-      (await steps.jobs('pay', define(dure).queue, [1, 2])).map(String),
-    )
+    const saga = dure.saga('pay', async (steps) => {
+      const results = await steps.jobs('pay', define(dure).queue, [1, 2])
+      return reads ? [...results] : results.length
+    })
     await using _sagas = await saga.work()
     const worker = start()
     await define(worker.dure).queue.work(async (job) => {
-      await worker.dure.transact((tx) => tx.confirm(job))
+      await worker.dure.transact((tx) => tx.confirm(job, withResult ? { result: 10 * job.data } : {}))
       await sleep(3_000)
       if (job.data === 1) return 10
       worker.kill()
       return hang()
     })
-    expect(await (await saga.start(undefined, { id: 'a' })).result({ waitMs: 60_000 })).toEqual([
-      '10',
-      'undefined',
-    ])
-    expect(logger.events()).toEqual(['result-lost'])
+    const run = await saga.start(undefined, { id: 'a' })
+    expect(await run.result({ waitMs: 60_000 }).catch(({ message }) => message)).toEqual(expected)
+    expect(logger.events().includes('result-lost')).toBe(!withResult)
+  }),
+)
+
+test('a result that cannot be stored fails the step', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const pages = dure.queue<number, string>('pages')
+    await pages.work(({ data }) => 'x'.repeat(data))
+    const saga = dure.saga(
+      'extract',
+      async (steps) => void (await steps.jobs('read', pages, [10, 1_200_000])),
+    )
+    await saga.work()
+    await expect((await saga.start(undefined, { id: 'a' })).result()).rejects.toThrow(
+      /index 1.*at most 1000000/,
+    )
   }))
+
+test.each(['failure', 'timeout', 'cancellation'])(
+  'after a %s, the undo waits for the handlers of the jobs',
+  (cause) =>
+    inVirtualTime(async ({ start, sleep }) => {
+      const servers = new Set<number>()
+      const { queue, saga } = define(start().dure, { undo: () => servers.clear() })
+      await queue.work(
+        async ({ data }) => {
+          if (cause === 'failure' && data === 2)
+            await sleep(300).then(() => Promise.reject(new Error('over quota')))
+          await sleep(100_000)
+          return servers.add(data).size
+        },
+        { concurrency: 3, attempts: 1, graceMs: 200_000, timeoutMs: cause === 'timeout' ? 300 : undefined },
+      )
+      await saga.work()
+      const run = await saga.start(3, { id: 'a' })
+      await sleep(500)
+      if (cause === 'cancellation') await run.cancel()
+      await expect(run.result({ waitMs: 110_000 })).rejects.toMatchObject({ code: 'undone' })
+      await sleep(100_000)
+      expect([...servers]).toEqual([])
+    }),
+)
 
 test('results that are too large for the journal are read again on replay, until the saga continues as new', () =>
   inVirtualTime(async ({ start, eventually }) => {

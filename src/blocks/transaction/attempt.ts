@@ -32,7 +32,7 @@ import {
   type WriteSetClass,
 } from './participant.ts'
 import { type RangePage, ReadSet, type ReadSource } from './read-set.ts'
-import type { KeyspacePart, Tx, TxPutOptions } from './tx.ts'
+import type { ConfirmOptions, KeyspacePart, Tx, TxPutOptions } from './tx.ts'
 import { type UsedKey, UsedKeys } from './used-keys.ts'
 
 const PASS_TO_TRANSACT = 'pass it in the options of `transact`'
@@ -44,6 +44,7 @@ const notInPuts: Misplaced = {
   holding: PASS_TO_TRANSACT,
 }
 
+const confirmNames: Names<ConfirmOptions> = { result: true }
 const partNames: Names<KeyspacePart> = { prefix: true, from: true, to: true }
 
 type JoiningBlock = Pick<Participant, 'kind' | 'name' | 'store'>
@@ -253,11 +254,27 @@ export class Attempt implements Tx, Staging {
     return result
   }
 
-  confirm(done: Claim | readonly Claim[]): void {
+  confirm(done: Claim | readonly Claim[], options: ConfirmOptions = {}): void {
     this.#requireOpen()
+    checkNames('the options of tx.confirm', options, confirmNames)
+    const hasResult = 'result' in options
+    if (hasResult && Array.isArray(done))
+      refuseArgument(
+        'tx.confirm was given a batch and one result',
+        'call tx.confirm(job, { result }) for each job',
+      )
     this.#confirmations ??= new Map()
-    for (const claim of Array.isArray(done) ? done : [done])
-      this.#confirmations.set(claim, confirmationOf(claim, this.#store))
+    for (const claim of Array.isArray(done) ? done : [done]) {
+      const plain = confirmationOf(claim, this.#store)
+      if (!hasResult) this.#confirmations.set(claim, this.#confirmations.get(claim) ?? plain)
+      else if (plain.withResult)
+        this.#confirmations.set(claim, { ...plain, ...plain.withResult(options.result) })
+      else
+        refuseArgument(
+          'tx.confirm was given a result for an event or a scheduled run',
+          'only jobs have results: store it with tx.put',
+        )
+    }
   }
 
   /** Commit conditions that fail if this process has lost its claim on an event or job passed to `tx.confirm`. */

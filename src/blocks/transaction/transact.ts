@@ -11,7 +11,7 @@ import type {
   Operation,
   SessionOptions,
 } from '../../ports/key-value/key-value-store.ts'
-import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
 import { sessionNames } from '../../ports/key-value/names.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transaction.ts'
@@ -479,7 +479,7 @@ const claimLostError = (): DureError =>
 function checkSize(what: 'reads' | 'writes', count: number): void {
   const limit = limits.commitOperationsMax
   if (count <= limit) return
-  refuseArgument(
+  refuseCommitSize(
     `the transaction ${what} ${count} keys, including those that its options add`,
     `at most ${limit} are accepted: ${what === 'reads' ? 'read a range with `tx.list`' : 'write them in several transactions'}`,
   )

@@ -26,8 +26,17 @@ export interface Tx {
   /**
    * Marks an event, a job or a batch of jobs as done, atomically with the transaction's writes. If another process has claimed it in the
    * meantime, nothing is written and the transaction fails with `lease-lost`.
+   *
+   * ```ts
+   * await dure.transact((tx) => tx.confirm(job, { result: receipt }))
+   * ```
    */
-  confirm(done: Claim | readonly Claim[]): void
+  confirm(done: Claim | readonly Claim[], options?: ConfirmOptions): void
+}
+
+export interface ConfirmOptions {
+  /** The result of one job. It commits with the confirmation, so no crash loses it, and it replaces the handler's return value. */
+  readonly result?: unknown
 }
 
 export interface TxPutOptions {

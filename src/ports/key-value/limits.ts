@@ -70,14 +70,14 @@ export function checkValueSize(sizeBytes: number): void {
 export function checkCommitSize(sizeBytes: number): void {
   if (sizeBytes > limits.commitBytesMax) {
     const advice = `at most ${limits.commitBytesMax} are allowed; split it into several commits`
-    refuseArgument(`the keys and values of the commit have ${sizeBytes} bytes`, advice)
+    refuseCommitSize(`the keys and values of the commit have ${sizeBytes} bytes`, advice)
   }
 }
 
 export function checkCount(what: 'comparisons' | 'operations' | 'ranges', count: number): void {
   if (count > limits.commitOperationsMax) {
     const advice = `at most ${limits.commitOperationsMax} are allowed; split it into several commits`
-    refuseArgument(`the commit has ${count} ${what}`, advice)
+    refuseCommitSize(`the commit has ${count} ${what}`, advice)
   }
 }
 
@@ -185,3 +185,15 @@ function isNumbered(key: KeySlice, sequence: KeySlice): boolean {
 export function refuseArgument(found: string, advice: string): never {
   throw new DureError('invalid', `${found}: ${advice}`)
 }
+
+const sizeErrors = new WeakSet<object>()
+
+/** Like `refuseArgument`, for a commit that would be accepted if it had less in it. */
+export function refuseCommitSize(found: string, advice: string): never {
+  const error = new DureError('invalid', `${found}: ${advice}`)
+  sizeErrors.add(error)
+  throw error
+}
+
+export const isCommitTooLarge = (error: unknown): boolean =>
+  error instanceof DureError && sizeErrors.has(error)

@@ -4,7 +4,7 @@ import { refuseArgument } from './limits.ts'
 
 /**
  * An opaque identifier of one write to a key. The versions of one key are ordered, and are equal only for the same
- * write. Do not compare versions of different keys.
+ * write. Versions of different keys are comparable only within one partition, where they follow the order of commits.
  */
 export type Version = Branded<number, 'Version'>
 

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { JobState } from '../../blocks/queue/handle/job-state.ts'
-import type { AddOptions } from '../../blocks/queue/queue.ts'
+import type { AddOptions } from '../../blocks/queue/queue-options.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
 import { durationMs, errorDetails, identifier, jsonValue, pageOf } from './schemas.ts'

@@ -28,6 +28,8 @@ export interface Confirmation {
   readonly operations: readonly Operation[]
   /** Called when the operations have been committed. */
   readonly confirmed: () => void
+  /** Returns a confirmation that also stores this result, which is serialized at the call. Only jobs have results. */
+  readonly withResult?: (result: unknown) => Confirmation
   /**
    * Called just before a commit that requires this claim, and throws if the claim has ended. It is needed for claims
    * that can end without a change to their rows, which the commit's version checks would not detect. Call the returned

@@ -48,6 +48,8 @@ interface AwaitHooks<Value> {
    * the watched range.
    */
   readonly pollMs?: () => number | undefined
+  /** May return the delay after which the awaited value changes without any write. */
+  readonly dueInMs?: () => number | undefined
 }
 
 export const rangeOfRow = (key: Uint8Array): KeyRange => ({
@@ -87,6 +89,7 @@ export async function awaitRange<Value>(
     localValue,
     listen,
     pollMs,
+    dueInMs,
   }: AwaitHooks<Value> & {
     readonly poll: (call: ReadOptions) => Promise<Value | undefined>
   },
@@ -112,14 +115,15 @@ export async function awaitRange<Value>(
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()
       if (leftMs <= 0) throw new DureError('not-acquired', await timeoutMessage(waitMs), { retryable: true })
+      const wakeInMs = Math.min(leftMs, dueInMs?.() ?? leftMs)
       const until = {
         from,
-        waitMs: Math.min(leftMs, pollMs?.() ?? POLL_INTERVAL_MS),
-        dueInMs: leftMs,
+        waitMs: Math.min(wakeInMs, pollMs?.() ?? POLL_INTERVAL_MS),
+        dueInMs: wakeInMs,
         signal,
       }
       if (listener === undefined) await waitForChange(context, range, until)
-      else await unlessAborted(listener.waitForChange(until.waitMs, leftMs), signal)
+      else await unlessAborted(listener.waitForChange(until.waitMs, wakeInMs), signal)
     }
   }
   return await retry(runtime, wait, {

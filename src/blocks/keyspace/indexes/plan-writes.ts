@@ -6,7 +6,7 @@ import type {
   RangeComparison,
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
-import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
+import { limits, refuseArgument, refuseCommitSize } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { finishDrop } from './build.ts'
@@ -398,7 +398,7 @@ const emptyRange = (prefix: Uint8Array): RangeComparison => ({ ...prefixRange(pr
  */
 export function checkIndexedCommitSize(operationCount: number): void {
   if (operationCount <= limits.commitOperationsMax) return
-  refuseArgument(
+  refuseCommitSize(
     `the commit needs ${operationCount} operations, including those on index entries`,
     `at most ${limits.commitOperationsMax} are allowed, and a row takes 2, plus up to 2 per index; write fewer rows at a time`,
   )

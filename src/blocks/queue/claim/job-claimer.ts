@@ -8,6 +8,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
 import type { ConcurrencySlots } from '../concurrency-slots.ts'
+import type { Batches } from '../job-handler.ts'
 import { putRunning } from '../job-moves.ts'
 import {
   CLAIMED_IN_PLACE,
@@ -22,26 +23,28 @@ import {
 import type { PerKey } from '../keys/key-limits.ts'
 import { KeyScheduler } from '../keys/key-scheduler.ts'
 import type { NewJob } from '../new-jobs.ts'
+import { dismissalOf, mayBeDismissed } from '../prepare-job.ts'
 import { type ClaimAttempt, type ClaimedJob, ClaimWriter, hasFailed } from './claim-writer.ts'
-import { requeue, requeueUnchanged } from './job-recovery.ts'
+import { type Requeue, requeue, requeueUnchanged } from './job-recovery.ts'
 import type { MalformedRow } from './job-scanner.ts'
-import { reserveStarts } from './rate-gate.ts'
+import { burstOf, reserveStarts } from './rate-gate.ts'
 import { WorkFinder } from './work-finder.ts'
 
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
 /**
- * Job keys at the front of the round-robin order may be unable to start a job. To get past them, the row limit doubles
+ * The front of the queue may hold expired jobs, or keys that cannot start one. To get past them, the row limit doubles
  * after each claim that starts no job, even beyond the number of free concurrency slots. This caps that growth.
  */
-const SURPLUS_TURNS_MAX = 64
+const SURPLUS_ROWS_MAX = 64
 
 interface ClaimerOptions {
   readonly queue: string
   readonly where: string
   readonly perSecond: number | undefined
-  readonly perKey: PerKey | undefined
-  readonly batchSize: number
+  readonly perKey: PerKey | 'stored' | undefined
+  readonly keepMs?: number | undefined
+  readonly batches?: Batches | undefined
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
   /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
@@ -71,6 +74,13 @@ interface Budget {
   readonly start: (job: ClaimedJob) => void
 }
 
+/** What one claim request asks for. */
+interface Wanted {
+  /** The number of jobs and turns. Notices have a limit of their own. */
+  readonly limit: number
+  readonly withKeys: boolean
+}
+
 /**
  * Claims the jobs of a queue for one worker. The store moves the first due jobs to `run` rows that are labelled with the
  * worker's session. A claim is valid while that session exists.
@@ -87,7 +97,7 @@ export class JobClaimer {
   #turnsFirst = false
   /** Whether the last claim left notices unclaimed. A notice is a row that says that a job key has a new job. */
   #hasNotices = false
-  /** The number of consecutive claims that took job keys from the round-robin order but could start no job. */
+  /** The number of consecutive claims that took rows but could start no job. */
   #wastedClaims = 0
 
   constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
@@ -100,7 +110,10 @@ export class JobClaimer {
     this.#finder = new WorkFinder(context, { ...options, writer })
     this.#returning = new BackgroundTask(context, { where, action: 'return jobs that were claimed early' })
     this.#keys = new KeyScheduler(context, {
-      ...{ ...options, session, writer },
+      ...options,
+      session,
+      writer,
+      dismissalOf: (job) => this.#dismissalOf(job),
       onWritten: (key) => this.noticeWritten(key),
     })
   }
@@ -157,14 +170,20 @@ export class JobClaimer {
    * change. It may return without having started any; the caller then calls again.
    */
   async claim(signal: AbortSignal, isRetry: boolean): Promise<void> {
-    const { queue, slots, perSecond } = this.#options
+    const { queue, slots, perSecond, batches } = this.#options
     if (!this.hasKeysToQueue) {
       const hasWork = await this.#finder.find(await this.#session.open(), slots.free, signal, isRetry)
       if (!hasWork || slots.free === 0) return
     }
     const isLimited = perSecond !== undefined && slots.free > 0
+    const fillMs = this.#finder.hasKeys ? batches?.waitMs : 0
     const reserved = isLimited
-      ? await reserveStarts(this.#context, { queue, perSecond }, slots.free, signal)
+      ? await reserveStarts(
+          this.#context,
+          { queue, perSecond },
+          Math.min(slots.free, burstOf(perSecond, fillMs)),
+          signal,
+        )
       : undefined
     if (isLimited && reserved === undefined) return
     const count = Math.min(
@@ -182,11 +201,10 @@ export class JobClaimer {
     }
     slots.acquire(count)
     try {
-      if (!this.#keys.hasTurns) await this.#claimRows(await this.#session.open(), budget)
-      if (this.#keys.hasTurns) {
-        await this.#keys.serve(budget.free, budget.start)
-        if (count > 0 && budget.free === count) this.#wastedClaims++
-      }
+      using _filling = batches?.hold()
+      const hasClaimed = this.#keys.hasTurns || (await this.#claimWork(budget))
+      if (this.#keys.hasTurns) await this.#keys.serve(budget.free, budget.start)
+      if (hasClaimed && count > 0 && budget.free === count) this.#wastedClaims++
     } finally {
       if (budget.free > 0) slots.release(budget.free)
     }
@@ -201,15 +219,41 @@ export class JobClaimer {
     if (this.#keys.hasTurns) await this.#session.removeLeasedRows(() => this.#keys.release())
   }
 
-  async #claimRows(session: Session, budget: Budget): Promise<void> {
+  /** Returns whether any row was claimed. */
+  async #claimWork(budget: Budget): Promise<boolean> {
+    const { batches } = this.#options
+    const session = await this.#session.open()
+    // A batch worker takes one row for each batch if that row may be a key's turn, and then fills the batch.
+    const wanted = batches && (this.#finder.hasKeys ? batches.free : batches.capacity)
+    const limit = Math.max(
+      Math.min(wanted ?? budget.free, budget.free),
+      Math.min(2 ** this.#wastedClaims, SURPLUS_ROWS_MAX),
+    )
+    const count = await this.#claimRows(session, budget, {
+      limit: budget.free > 0 ? limit : 0,
+      withKeys: true,
+    })
+    const room = Math.min(batches?.room ?? 0, budget.free)
+    if (room > 0 && count >= limit) await this.#claimRows(session, budget, { limit: room, withKeys: false })
+    return count > 0
+  }
+
+  /** Returns the number of rows claimed. */
+  async #claimRows(session: Session, budget: Budget, wanted: Wanted): Promise<number> {
     const attempt = this.#writer.begin(session)
-    const request = this.#request(attempt, budget.free)
-    if (request.selections.length === 0) return this.#finder.claimed([], false)
+    const request = this.#request(attempt, wanted)
+    if (request.selections.length === 0) {
+      this.#finder.claimed([], false)
+      return 0
+    }
     let rows: StoredRow[]
     let frontier: ReturnType<typeof positionOf>
     try {
       const result = await claimRows(this.#context.store, request, undefined, this.#context.runtime)
-      if (!result.committed) return await this.#writer.refused(attempt, result.found)
+      if (!result.committed) {
+        await this.#writer.refused(attempt, result.found)
+        return 0
+      }
       rows = result.selected.flatMap((selection) =>
         selection.rows.map(({ key, value }) => ({
           key: this.#movedKey(attempt, key),
@@ -225,12 +269,13 @@ export class JobClaimer {
       if (rows.length === 0) throw error
     }
     const taken = rows.filter(({ key }) => kindOf(key) === 'taken').map(({ key }) => key)
-    this.#keys.hold(taken, session.lease, frontier)
+    if (wanted.withKeys) this.#keys.hold(taken, session.lease, frontier)
     await this.#startJobs(
       attempt,
       rows.filter(({ key }) => kindOf(key) === 'run'),
       budget,
     )
+    return rows.length
   }
 
   /**
@@ -238,20 +283,20 @@ export class JobClaimer {
    * job key. The second takes, in queue order, jobs without a key and turns: rows that hold a job key's place in the
    * round-robin order.
    */
-  #request(attempt: ClaimAttempt, free: number): ClaimRequest {
+  #request(attempt: ClaimAttempt, { limit, withKeys }: Wanted): ClaimRequest {
     const { queue } = this.#options
     const into = (kind: 'job' | 'next' | 'new'): Uint8Array => this.#into(attempt, kind)
     const notices = { prefix: rowKey(queue, 'new'), from: utf8(''), into: into('new') }
-    this.#turnsFirst = !this.#turnsFirst
+    if (withKeys) this.#turnsFirst = !this.#turnsFirst
     const sources = this.#finder
       .sources(this.#turnsFirst)
+      .filter(({ kind }) => withKeys || kind === 'job')
       .map(({ kind, ...source }) => ({ ...source, into: into(kind) }))
-    const limit = Math.max(free, Math.min(2 ** this.#wastedClaims, SURPLUS_TURNS_MAX))
     return {
       comparisons: attempt.preconditions,
       selections: [
-        ...(this.#finder.hasKeys ? [{ sources: [notices], limit: NOTICES_PER_CLAIM }] : []),
-        ...(free > 0 && sources.length > 0 ? [{ sources, limit }] : []),
+        ...(withKeys && this.#finder.hasKeys ? [{ sources: [notices], limit: NOTICES_PER_CLAIM }] : []),
+        ...(limit > 0 && sources.length > 0 ? [{ sources, limit }] : []),
       ],
       label: labelOf(attempt.holder),
       skipMarker: CLAIMED_IN_PLACE,
@@ -275,7 +320,7 @@ export class JobClaimer {
   #record({ selections }: ClaimRequest, selected: readonly Selected[]): ReturnType<typeof positionOf> {
     const hasKeys = kindOf(selections[0]!.sources[0]!.prefix) === 'new'
     const [notices, work] = hasKeys ? selected : [undefined, selected[0]]
-    this.#hasNotices = notices?.mayHaveMore === true
+    if (notices !== undefined) this.#hasNotices = notices.mayHaveMore
     if (notices?.rows.length) this.#finder.foundWork()
     if (work === undefined) return undefined
     this.#finder.claimed(
@@ -289,23 +334,42 @@ export class JobClaimer {
     return position && kindOf(last!) === 'job' ? { ...position, dueAt: Number.POSITIVE_INFINITY } : position
   }
 
-  /** Starts the claimed jobs, and requeues those that are not due or have no free concurrency slot. */
+  #dismissalOf(job: StoredJob): Promise<Requeue | undefined> {
+    const { queue, where, keepMs } = this.#options
+    return dismissalOf(
+      this.#context,
+      { outcomes: { runtime: this.#context.runtime, queue, keepMs }, where },
+      job,
+    )
+  }
+
+  /** Starts the claimed jobs, dismisses those that must not run, and requeues those that are not due or find no room. */
   async #startJobs(attempt: ClaimAttempt, rows: readonly StoredRow[], budget: Budget): Promise<void> {
+    const { queue, batches, onMalformed } = this.#options
+    const { signal } = attempt.session.lease
     const nowMs = this.#context.runtime.clock.wallMs()
-    const [returned, malformed]: [StoredRow[], MalformedRow[]] = [[], []]
-    for (const row of rows) {
-      const job: StoredJob | Error = decodeJobOrError(row)
-      if (job instanceof Error) malformed.push({ row, error: job })
-      else if (budget.free > 0 && isDue(job, nowMs))
-        budget.start(this.#writer.claimed(attempt, job, row.version))
-      else returned.push(row)
+    const jobs = rows.map(decodeJobOrError)
+    const needsCheck = (job: StoredJob | Error): job is StoredJob =>
+      !(job instanceof Error) && mayBeDismissed(job)
+    const dismissals = jobs.some(needsCheck)
+      ? await this.#returning.retryUntilAborted(signal, () =>
+          Promise.all(jobs.map((job) => (needsCheck(job) ? this.#dismissalOf(job) : undefined))),
+        )
+      : []
+    if (dismissals === undefined) return
+    const [requeues, malformed]: [Requeue[], MalformedRow[]] = [[], []]
+    for (const [at, job] of jobs.entries()) {
+      if (job instanceof Error) malformed.push({ row: rows[at]!, error: job })
+      else if (dismissals[at] !== undefined) requeues.push(dismissals[at])
+      else if (budget.free > 0 && isDue(job, nowMs) && batches?.accepts(job) !== false)
+        budget.start(this.#writer.claimed(attempt, job, job.version))
+      else requeues.push(requeueUnchanged(queue, rows[at]!))
     }
-    if (returned.length + malformed.length === 0) return
-    const requeues = returned.map((row) => requeueUnchanged(this.#options.queue, row))
-    await this.#returning.retryUntilAborted(attempt.session.lease.signal, async () => {
+    if (requeues.length + malformed.length === 0) return
+    await this.#returning.retryUntilAborted(signal, async () => {
       await requeue(this.#context, requeues)
-      await this.#options.onMalformed(malformed)
+      await onMalformed(malformed)
     })
-    for (const { operations } of requeues.reverse()) this.#finder.noticeWritten(operations.at(-1)!.key)
+    for (const { key } of requeues.flatMap(({ operations }) => operations)) this.#finder.noticeWritten(key)
   }
 }

@@ -20,10 +20,12 @@ import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 const ROWS_PER_READ = 32
 const SWEEP_INTERVAL_MS_MAX = 10_000
 
-/** The operations that return one claimed row to the queue. They apply only if `row` is unchanged. */
+/** The operations that move one row, usually from a claim back to the queue. They apply only if `row` is unchanged. */
 export interface Requeue {
   readonly row: Comparison
   readonly operations: readonly Operation[]
+  /** Called once the operations are stored. */
+  readonly report?: () => void
 }
 
 /**
@@ -103,8 +105,16 @@ export class JobRecovery {
       return { row, operations: [remove, putNotice(queue, text(row.key).split('\0').at(-1)!)] }
     const job = decodeJobOrError(row)
     if (job instanceof Error) return requeueUnchanged(queue, row)
+    if (job.isRecovering) return { row, operations: [remove, ...enqueue(queue, job)] }
     // The attempt of the dead worker counts, so that a job that crashes its workers is eventually dead-lettered.
-    return { row, operations: [remove, ...enqueue(queue, { ...job, begun: job.begun + 1, isLost: true })] }
+    const lost = {
+      ...job,
+      begun: job.begun + 1,
+      losses: (job.losses ?? 0) + 1,
+      isLost: true,
+      isRecovering: true,
+    }
+    return { row, operations: [remove, ...enqueue(queue, lost)] }
   }
 }
 
@@ -131,6 +141,7 @@ export async function requeue({ store }: BlockContext, requeues: readonly Requeu
       comparisons: batch.map(({ row: { key, version } }) => ({ key, version })),
       operations: withoutRepeats(batch.flatMap(({ operations }) => operations)),
     })
+    if (result.committed) for (const { report } of batch) report?.()
     const unchanged = result.committed ? [] : batch.filter(({ row }, at) => result.found[at] === row.version)
     remaining = [...unchanged, ...remaining.slice(batch.length)]
   }

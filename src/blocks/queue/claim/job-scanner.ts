@@ -13,6 +13,7 @@ import {
   rowKey,
   type StoredJob,
 } from '../job-rows.ts'
+import { gateWaitMs } from './rate-gate.ts'
 
 const PAGE_ROWS = { min: 16, max: 256 } as const
 const READ_BYTES_MAX = 4 << 20
@@ -197,8 +198,9 @@ export class JobScanner {
       }
       if (job.priority !== priority) this.#heads.set(job.priority, job.key)
       priority = job.priority
-      if (!isDue(job, nowMs)) {
-        result.rescanInMs = Math.min(result.rescanInMs, job.dueAt - nowMs)
+      const dueInMs = this.#dueInMs(job, nowMs)
+      if (dueInMs > 0) {
+        result.rescanInMs = Math.min(result.rescanInMs, dueInMs)
         return this.#afterPriority(priority)
       }
       if (job.by === undefined) result.claimable.push(job)
@@ -227,6 +229,15 @@ export class JobScanner {
       }
       if (count < limit) return
     }
+  }
+
+  #dueInMs(job: StoredJob, nowMs: number): number {
+    if (isDue(job, nowMs)) return 0
+    const hasGate = this.#kind === 'next' && job.data.length > 0
+    return Math.min(
+      job.dueAt - nowMs,
+      hasGate ? gateWaitMs(this.#context.runtime, job.data) : Number.POSITIVE_INFINITY,
+    )
   }
 
   #probeRank(job: StoredJob): number {

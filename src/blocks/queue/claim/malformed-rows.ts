@@ -2,7 +2,7 @@ import { text } from '../../../foundation/bytes.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
-import { deadLetterOfMalformed } from '../dead-letters.ts'
+import { deadLetterOfMalformed } from '../dead-letter/dead-letter-rows.ts'
 import type { Task } from '../job-handler.ts'
 import type { MalformedRow } from './job-scanner.ts'
 

@@ -1,6 +1,43 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
-import { type BlockContext, pause } from '../../core/block-context.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import { type BlockContext, type BlockRuntime, pause } from '../../core/block-context.ts'
+import { elapsedMsSince, type Stamp, stampOf } from '../../core/elapsed-time.ts'
 import { rowKey } from '../job-rows.ts'
+
+/** The jobs of this much time may start together, so that a high rate does not need a commit per job. */
+const BURST_MS = 100
+/** How often to check whether the store has expired a gate that the wall clock shows as open. */
+const RECHECK_MS = 1_000
+/** A shorter wait is a rounding error, and may be too small to advance a virtual clock. */
+const ROUNDING_MS = 0.01
+
+/** The state of a rate limit: no job may start for `closedMs` after the stamp. It is stored as JSON. */
+export interface Gate extends Stamp {
+  readonly closedMs: number
+}
+
+/** How many jobs may start at once. A batch may hold the jobs of its `waitMs`. */
+export const burstOf = (perSecond: number, waitMs = 0): number =>
+  Math.ceil((perSecond * Math.max(BURST_MS, waitMs)) / 1_000)
+
+/** The row expires once the gate is open, which tells a process that does not know the writer's clock. */
+export const putGate = (key: Uint8Array, gate: Gate): Operation & { readonly kind: 'put' } => ({
+  kind: 'put',
+  key,
+  value: utf8(JSON.stringify(gate)),
+  ttlMs: Math.min(Math.ceil(gate.closedMs) + limits.ttlMsMin, limits.ttlMsMax),
+})
+
+/** Returns when to look at a gate again, or 0 if it is open. Wall clocks only choose that time, and never open it. */
+export function gateWaitMs(runtime: BlockRuntime, value: Uint8Array): number {
+  const gate = JSON.parse(text(value)) as Gate
+  const expectedMs = gate.wallMs + gate.closedMs - runtime.clock.wallMs()
+  const certainMs = gate.closedMs - elapsedMsSince(runtime, gate)
+  return certainMs < ROUNDING_MS ? 0 : Math.min(certainMs, Math.max(expectedMs, RECHECK_MS))
+}
 
 /** Permission to start `count` jobs now. */
 export interface Reservation {
@@ -12,9 +49,8 @@ export interface Reservation {
 }
 
 /**
- * Reserves up to `wanted` job starts from the queue's rate limit, which all workers share. If the limit is exhausted,
- * it waits until it allows more, and returns undefined. It grants up to 100 ms worth of jobs at once, so that a high
- * rate does not need a commit per job.
+ * Reserves `wanted` job starts from the queue's rate limit, which all workers share. If the limit is exhausted,
+ * it waits until it allows more, and returns undefined.
  */
 export async function reserveStarts(
   { store, runtime }: BlockContext,
@@ -22,18 +58,30 @@ export async function reserveStarts(
   wanted: number,
   signal: AbortSignal,
 ): Promise<Reservation | undefined> {
-  const key = rowKey(queue, 'gate')
-  const { value, version } = await store.get(key)
-  const nowMs = runtime.clock.wallMs()
-  const waitMs = value === undefined ? 0 : Number(text(value)) - nowMs
-  if (waitMs > 0) return void (await pause(runtime, waitMs, signal))
-  const advance = (from: typeof version, count: number) =>
-    store.commit({
+  // Workers of earlier releases use only the first row, which holds the time at which the gate opens.
+  const [key, gateKey] = [rowKey(queue, 'gate'), rowKey(queue, 'gate', 'all')]
+  const [opensAt, gate] = await getMany(store, [key, gateKey])
+  const { value, version } = opensAt!
+  if (value !== undefined) {
+    const waitMs =
+      gate!.version === version
+        ? gateWaitMs(runtime, gate!.value!)
+        : Number(text(value)) - runtime.clock.wallMs()
+    if (waitMs > 0) return void (await pause(runtime, waitMs, signal))
+  }
+  const stamp = stampOf(runtime)
+  const advance = (from: Version, count: number) => {
+    const closedMs = (count * 1_000) / perSecond
+    const put = putGate(gateKey, { ...stamp, closedMs })
+    return store.commit({
       comparisons: [{ key, version: from }],
-      operations: [{ kind: 'put', key, value: utf8(String(nowMs + (count * 1_000) / perSecond)) }],
+      operations: [{ ...put, key, value: utf8(String(stamp.wallMs + closedMs)) }, put],
     })
-  const count = Math.min(wanted, Math.ceil(perSecond / 10))
-  const reserved = await advance(version, count)
+  }
+  const reserved = await advance(version, wanted)
   if (!reserved.committed) return undefined
-  return { count, settle: async (used) => void (used < count && (await advance(reserved.version, used))) }
+  return {
+    count: wanted,
+    settle: async (used) => void (used < wanted && (await advance(reserved.version, used))),
+  }
 }

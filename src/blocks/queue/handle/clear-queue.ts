@@ -69,9 +69,7 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
         const live = value && { key: keys[at]!, value, version }
         if (live === undefined || isMalformed(live)) return []
         const ending = await cancellationOf(target, { live }, 'the queue was cleared', options)
-        const isRunning =
-          ending.runsIn !== undefined && (await store.get(utf8(ending.runsIn), options)).exists
-        return isRunning ? [] : [ending]
+        return ending.isRunning ? [] : [ending]
       }),
     )
     const refused: Uint8Array[] = []
@@ -103,6 +101,8 @@ function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
   return end === -1 ? fitting : fitting.slice(0, end)
 }
 
+const isSlotOfJob = (key: Uint8Array): boolean => new RegExp(`\0${Section.slots}\0\\d+$`).test(text(key))
+
 /**
  * Deletes all rows of an empty queue, including its dead letters, results and limits. Each commit checks that the queue
  * still has no jobs, so that a job added meanwhile keeps the rows that it needs.
@@ -112,16 +112,14 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
     const { waiting, delayed, running } = await countJobs(context, queue, options)
     return refuseArgument(
       `the queue ${queue} cannot be removed while it has jobs (${waiting} waiting, ${delayed} delayed, ${running} running)`,
-      'stop its producers, call clear(), and wait for the running jobs',
+      'stop its producers, call clear(), which also removes expired jobs, and wait for the running jobs',
     )
   }
-  // The `group` range holds keyed jobs, their concurrency slots, and one state row per job key. Anything but a state
-  // row means that the queue still has a job. State rows are deleted first, because the later commits require this
-  // range to be empty.
+  // The `group` range holds keyed jobs, their concurrency slots, and one state row per job key. The rows that are
+  // not jobs are deleted first, because the later commits require this range to be empty.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
-    if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))
-      await refuse()
+    if (page.some((key) => isSlotOfJob(key) || positionOf(key) !== undefined)) await refuse()
     leftovers.push(...page)
   }
   const remove = async (

@@ -1,9 +1,12 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { CallOptions, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { DEFAULT_GRACE_MS } from '../../core/handler-run.ts'
+import { markAborted } from '../aborted-handlers.ts'
 import { readDebounced } from '../debounce.ts'
 import { withdraw, withoutRepeats } from '../job-moves.ts'
 import { cancelledMessage, cancelledOutcome, completionOperations, expiredOutcome } from '../job-outcome.ts'
-import { isExpired, rowKey } from '../job-rows.ts'
+import { isExpired, rowKey, withoutLabel } from '../job-rows.ts'
+import { decodeLease, REMOTE_WORKER } from '../remote/remote-lease.ts'
 import { attemptName } from '../running-jobs.ts'
 import type { JobRows } from './find-job.ts'
 import { decodeLive, type QueueReader } from './job-state.ts'
@@ -20,11 +23,8 @@ export interface Ending {
   readonly operations: readonly Operation[]
   /** Whether the job ends as expired instead of cancelled, because it had already expired. */
   readonly isExpired: boolean
-  /**
-   * The session of the worker that is running the job, if any. Undefined for a debounced job that a worker has claimed
-   * only to postpone it.
-   */
-  readonly runsIn: string | undefined
+  /** Whether a live worker is running the job. False for a debounced job that was claimed only to be postponed. */
+  readonly isRunning: boolean
 }
 
 /**
@@ -48,11 +48,12 @@ export async function cancellationOf(
   const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
   // Pass `slot: undefined`, because `withdraw` below frees the job's per-key concurrency slot.
   const operations = completionOperations(
-    { runtime, queue, keepMs: keepMs || (job.keepMs ?? keepMs) },
+    { runtime, queue, keepMs },
     { ...job, hasProgress, slot: undefined },
     outcome,
   )
   operations.push(...withdraw(runtime, queue, job))
+  if (job.isOnce && !hasExpired) operations.push({ kind: 'delete', key: rowKey(queue, 'used', job.id) })
   if (session !== undefined) {
     const key = rowKey(queue, 'cancel', attemptName(job.id, job.version))
     operations.push({
@@ -65,10 +66,18 @@ export async function cancellationOf(
   const comparisons: Comparison[] = [{ key: job.key, version: job.version }]
   if (debounced !== undefined) comparisons.push(debounced.running, debounced.next)
   const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
+  const lease = isClaimed ? (await context.store.get(utf8(session), options)).value : undefined
+  if (lease !== undefined) {
+    // A remote worker learns of the cancellation only at its next heartbeat.
+    const noticeMs = withoutLabel(live!).holder.worker === REMOTE_WORKER ? decodeLease(lease).leaseMs : 0
+    operations.push(
+      ...markAborted(context, queue, { ...job, session: session! }, DEFAULT_GRACE_MS + noticeMs),
+    )
+  }
   return {
     comparisons,
     operations: withoutRepeats(operations),
     isExpired: hasExpired,
-    runsIn: isClaimed ? session : undefined,
+    isRunning: lease !== undefined,
   }
 }

@@ -14,7 +14,20 @@ export interface JobRows {
   readonly dead: StoredRow | undefined
   readonly end: StoredRow | undefined
   readonly checkpoint: Stored
+  /** The outcome of an earlier job with the same id. */
+  readonly earlierEnd?: StoredRow | undefined
+  /** Whether the id is an idempotency key whose job has ended within the last day. */
+  readonly hasEnded?: boolean | undefined
 }
+
+/**
+ * Whether an outcome or a dead letter belongs to an earlier job with the same id. A job writes these in its last commit,
+ * so a newer locator or outcome is that of a successor.
+ */
+export const isOfEarlierJob = (
+  { version }: Pick<Stored, 'version'>,
+  ...others: readonly (Pick<Stored, 'version'> | undefined)[]
+): boolean => others.some((other) => other !== undefined && other.version > version)
 
 /**
  * Finds a job by its id, with one read, or with two if the id does not contain the job's position in the queue. A job
@@ -34,13 +47,15 @@ export async function findJob(
   for (;;) {
     const keys = [...fixed, ...(location === undefined ? [] : possibleKeys(queue, location, location.hash))]
     const stored = await getMany(context.store, keys, options)
-    const [used, dead, end, , ...candidates] = stored.map(
+    const [used, letter, outcome, , ...candidates] = stored.map(
       ({ value, version }, at): StoredRow | undefined => value && { key: keys[at]!, value, version },
     )
     const live = candidates.find((row) => row !== undefined)
-    const rows = { live, dead, end, checkpoint: stored[3]! }
-    if (live !== undefined) return rows
+    const dead = letter && !isOfEarlierJob(letter, used, outcome) ? letter : undefined
+    const [end, earlierEnd] = outcome && isOfEarlierJob(outcome, used) ? [undefined, outcome] : [outcome]
     const locator = used && decodeLocator(used)
+    const rows = { live, dead, end, earlierEnd, checkpoint: stored[3]!, hasEnded: locator?.hasEnded }
+    if (live !== undefined) return rows
     if (locator?.location !== undefined && used!.version !== locatorVersion) {
       location = locator.location
       locatorVersion = used!.version
@@ -48,6 +63,7 @@ export async function findJob(
     }
     const mayBeUnindexed = locator === undefined ? isEarlierJobId(id) : !locator.hasEnded
     if (dead !== undefined || end !== undefined || !mayBeUnindexed || scans++ === 2) return rows
+    if (scannedRowsMax === 0) return rows
     location = await scanFor(context, queue, id, { ...options, limit: scannedRowsMax })
   }
 }

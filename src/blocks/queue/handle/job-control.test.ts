@@ -22,7 +22,7 @@ const kindsIn = async (store: KeyValueStore): Promise<string[]> => [
   ),
 ]
 
-test('a timeout aborts the signal, frees the slot, and fences off the handler', () =>
+test('a timeout aborts the signal, frees the slot after graceMs, and fences off the handler', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
@@ -35,7 +35,7 @@ test('a timeout aborts the signal, frees the slot, and fences off the handler', 
         zombie = job
         return never()
       },
-      { timeoutMs: 1_000, backoffMs: 10_000 },
+      { timeoutMs: 1_000, backoffMs: 10_000, graceMs: 50 },
     )
     expect(await quick!.result({ waitMs: 1_100 })).toBe('quick')
     expect(zombie.signal.reason).toMatchObject({ code: 'timeout' })
@@ -215,7 +215,7 @@ test('a job of an earlier release, whose id does not contain its position, is fo
     expect(await job.cancel()).toBe(true)
   }))
 
-test('cancelling a running job from another process aborts it, refuses its confirm, and frees the slot of its key', () =>
+test('cancelling a running job from another process aborts it, refuses its confirm, and frees the slot of its key after graceMs', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const queue = dure.queue<number>('exports', { key: () => 'a', perKey: { concurrency: 1 } })
@@ -225,6 +225,7 @@ test('cancelling a running job from another process aborts it, refuses its confi
     await using _worker = await queue.work(
       (job) => (job.data === 1 ? new Promise(() => running.resolve(job)) : undefined),
       {
+        graceMs: 100,
         onError: (error) => void failures.push(error),
       },
     )

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
 import { described } from '../../../foundation/described.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
@@ -8,11 +7,11 @@ import { BackgroundTask } from '../../core/background-task.ts'
 import { aborted } from '../../core/block-context.ts'
 import { type AwaitOptions, rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
-import { replayDeadLetter } from '../dead-letters.ts'
+import { resolveDeadLetter } from '../dead-letter/resolve-dead-letters.ts'
 import { readDebounced } from '../debounce.ts'
 import { reschedule, withdraw, withoutRepeats } from '../job-moves.ts'
-import { expiredError } from '../job-outcome.ts'
 import { isDue, rowKey } from '../job-rows.ts'
+import { type AwaitedJob, unknownJob } from './await-result.ts'
 import { cancellationOf } from './end-job.ts'
 import { findJob, type JobRows } from './find-job.ts'
 import {
@@ -33,7 +32,7 @@ const WATCH_POLL_MS = 5_000
 
 export interface QueueAccess<Data, Result> extends QueueReader<Data> {
   /** Waits for the outcome of a job. */
-  readonly awaitResult: (id: string, options?: AwaitOptions) => Promise<Result>
+  readonly awaitResult: (job: AwaitedJob, options?: AwaitOptions) => Promise<Result>
 }
 
 /**
@@ -69,13 +68,7 @@ export class JobHandle<Data = unknown, Result = unknown> {
    * and `invalid` if there is no such job.
    */
   async result(options?: AwaitOptions): Promise<Result> {
-    const { live, dead, end } = await this.#find({ signal: options?.signal })
-    if (live === undefined && end === undefined) {
-      const state = dead && (await this.state())
-      if (state === undefined) throw this.#unknown()
-      throw new DureError('job-failed', `the job ${this.id} failed permanently: ${state.error}`)
-    }
-    return awaitUnlessExpired(this.#queue, this.id, live && decodeLive(live).job.expiresAt, options)
+    return this.#queue.awaitResult({ id: this.id, isAdded: true }, options)
   }
 
   /**
@@ -105,7 +98,7 @@ export class JobHandle<Data = unknown, Result = unknown> {
           isPending: await isResultPending(this.#queue, this.id, found, { signal }),
         }
       })
-      if (state === undefined) throw this.#unknown()
+      if (state === undefined) throw unknownJob(queue, this.id)
       if (isPending) confirmed = state
       else if (hasEnded(state.state)) return void (yield state)
       else if (!isDeepStrictEqual(state, previous)) yield state
@@ -134,7 +127,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
 
   /**
    * Cancels the job, and returns false if it does not exist or has ended. If the job is running, its signal is aborted,
-   * and from now on the store refuses its `tx.confirm` and its writes with `holding`.
+   * and from now on the store refuses its `tx.confirm` and its writes with `holding`. Its concurrency slots stay
+   * occupied until the handler has returned, or the worker's `graceMs` has passed.
    */
   async cancel(reason = 'no reason was given', options?: CallOptions): Promise<boolean> {
     if (typeof reason !== 'string') refuseArgument(`the reason is ${described(reason)}`, 'pass a string')
@@ -158,7 +152,7 @@ export class JobHandle<Data = unknown, Result = unknown> {
       const { live, dead } = await this.#find(options)
       if (live === undefined) {
         if (dead === undefined) return false
-        if (await replayDeadLetter(context, queue, dead, options)) return true
+        if (await resolveDeadLetter(context, queue, dead, 'replay', options)) return true
         continue
       }
       const { job, session } = decodeLive(live)
@@ -180,35 +174,4 @@ export class JobHandle<Data = unknown, Result = unknown> {
     if (options !== undefined) validateCallOptions(options)
     return findJob(this.#queue.context, this.#queue.queue, this.id, options, this.#queue.scannedRowsMax)
   }
-
-  #unknown(): DureError {
-    return new DureError(
-      'invalid',
-      `the queue ${this.#queue.queue} has no job ${JSON.stringify(this.id)}: it was never added, or it ended longer ago than the queue's keepMs`,
-    )
-  }
-}
-
-/**
- * Waits for a job's result, and also wakes at `expiresAt` to check whether the job has expired. Watching the store is
- * not enough, because nothing is written when an unclaimed job expires.
- */
-export async function awaitUnlessExpired<Data, Result>(
-  queue: QueueAccess<Data, Result>,
-  id: string,
-  expiresAt: number | undefined,
-  options: AwaitOptions = {},
-): Promise<Result> {
-  const { clock } = queue.context.runtime
-  const { waitMs = Number.POSITIVE_INFINITY } = options
-  const expiresInMs = expiresAt === undefined ? Number.NaN : Math.max(0, expiresAt + 1 - clock.wallMs())
-  if (!(expiresInMs <= waitMs)) return queue.awaitResult(id, options)
-  try {
-    return await queue.awaitResult(id, { ...options, waitMs: expiresInMs })
-  } catch (error) {
-    if (!(error instanceof DureError && error.code === 'not-acquired')) throw error
-  }
-  if ((await new JobHandle(queue, id).state({ signal: options.signal }))?.state === 'expired')
-    throw expiredError(id)
-  return queue.awaitResult(id, { ...options, waitMs: waitMs - expiresInMs })
 }

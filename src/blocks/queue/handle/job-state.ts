@@ -109,7 +109,8 @@ export async function stateOf<Data, Result>(
       ? await deadState(reader, dead)
       : end && endState(reader, id, end)
   if (state === undefined) return undefined
-  const progress: unknown = checkpoint.value && JSON.parse(text(checkpoint.value))
+  const ended = dead && end ? endState(reader, id, end) : state
+  const progress: unknown = checkpoint.value ? JSON.parse(text(checkpoint.value)) : ended.progress
   const fields = Object.entries({ ...state, progress }).filter(([, value]) => value !== undefined)
   return Object.fromEntries(fields) as unknown as JobState<Data, Result>
 }
@@ -195,18 +196,19 @@ async function commonState<Data>(
 }
 
 function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): JobState<never> {
-  const { result, error, lost, details, ended, job } = decodeOutcome(queue, id, row.value)
+  const { result, error, lost, details, ended, job, progress } = decodeOutcome(queue, id, row.value)
   const [addedAtMs, endedAtMs, attempts = 0, key, failures] = job ?? []
   return {
-    ...{ id, state: ended ?? (error === undefined ? 'done' : 'failed'), key: key ?? undefined },
-    ...{
-      attempts,
-      failures: failures ?? [],
-      error: error ?? lost,
-      errorDetails: details,
-      result,
-      addedAtMs,
-      endedAtMs,
-    },
+    id,
+    state: ended ?? (error === undefined ? 'done' : 'failed'),
+    key: key ?? undefined,
+    attempts,
+    failures: failures ?? [],
+    error: error ?? lost,
+    errorDetails: details,
+    result,
+    progress,
+    addedAtMs,
+    endedAtMs,
   }
 }

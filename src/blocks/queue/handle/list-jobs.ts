@@ -9,9 +9,21 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { encodePosition, kindOf, partRange, positionOf, type RowKind, rankOf, rowKey } from '../job-rows.ts'
+import {
+  encodePosition,
+  isDue,
+  kindOf,
+  PEEK_BYTES,
+  partRange,
+  peekJob,
+  positionOf,
+  type RowKind,
+  rankOf,
+  rowKey,
+} from '../job-rows.ts'
 import { groupKey, hashOf } from '../keys/group-rows.ts'
 import { keyOf } from '../keys/key-limits.ts'
+import { isOfEarlierJob } from './find-job.ts'
 import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
 
 const KEYS_PER_PAGE = 500
@@ -23,10 +35,6 @@ const JOBS_PER_READ = 32
 const PAGE_COST_MAX = 20_000
 const COST_PER_JOB_READ = 20
 const BYTES_PER_COST = 500
-/**
- * A margin for clock skew when rows are filtered by the due time in their key. The job's state is checked afterwards.
- */
-const CLOCK_MARGIN_MS = 1_000
 
 export interface ListJobsOptions extends CallOptions {
   /** By default, jobs in all states are listed. */
@@ -144,36 +152,48 @@ async function* scanJobs<Data, Result>(
         ? prefixRange(groupKey(queue, hashOf(group)))
         : partRange(queue, kind)
     const range = start !== undefined && kindOf(start.from) === kind ? { ...whole, from: start.from } : whole
-    const seek = (last: Uint8Array) => nextCandidate(last, kind, keysShow, clock.wallMs())
-    for await (const page of pagesOfKeys(context, range, call, seek)) {
+    const valueBytesMax = state === 'waiting' ? PEEK_BYTES : 0
+    const seek = (last: StoredRow) => nextCandidate(last, kind, keysShow, clock.wallMs())
+    for await (const page of pagesOfRows(context, range, { ...call, valueBytesMax }, seek)) {
       const nowMs = clock.wallMs()
-      const keys = page.filter((each) => mayMatch(each, kind, keysShow, nowMs))
+      const keys = page.filter((each) => mayMatch(each, kind, keysShow, nowMs)).map((row) => row.key)
       for (let at = 0; at < keys.length; at += JOBS_PER_READ) {
         const some = keys.slice(at, at + JOBS_PER_READ)
         const { jobs, sizeBytes } = await readJobs<Data, Result>(reader, some, call)
         const cost = some.length * COST_PER_JOB_READ + sizeBytes / BYTES_PER_COST
         yield { jobs: jobs.filter(matches), lastKey: some.at(-1)!, cost }
       }
-      if (page.length > 0) yield { jobs: [], lastKey: page.at(-1)!, cost: page.length }
+      if (page.length > 0) yield { jobs: [], lastKey: page.at(-1)!.key, cost: page.length }
     }
   }
 }
 
-/** Reads the keys of a range in pages that share no snapshot. `seek` may return a later key for the next page to start at. */
-export async function* pagesOfKeys(
+/** Reads a range in pages that share no snapshot. `seek` may return a later key for the next page to start at. */
+async function* pagesOfRows(
   { store }: Pick<BlockContext, 'store'>,
   { from: first, to }: KeyRange,
-  call: CallOptions | undefined,
-  seek?: (last: Uint8Array) => Uint8Array | undefined,
-): AsyncGenerator<Uint8Array[]> {
-  const options = { ...call, limit: KEYS_PER_PAGE, pageSize: KEYS_PER_PAGE, valueBytesMax: 0 }
+  call: CallOptions & { readonly valueBytesMax: number },
+  seek?: (last: StoredRow) => Uint8Array | undefined,
+): AsyncGenerator<StoredRow[]> {
+  const options = { ...call, limit: KEYS_PER_PAGE, pageSize: KEYS_PER_PAGE }
   for (let from = first; ; ) {
-    const keys: Uint8Array[] = []
-    for await (const { key } of store.range({ from, to }, options)) keys.push(key)
-    yield keys
-    if (keys.length < KEYS_PER_PAGE) return
-    from = seek?.(keys.at(-1)!) ?? Buffer.concat([keys.at(-1)!, Buffer.of(0)])
+    const rows: StoredRow[] = []
+    // A store need not truncate the values, so only a copy of their start is kept.
+    for await (const row of store.range({ from, to }, options))
+      rows.push({ ...row, value: Uint8Array.from(row.value.subarray(0, call.valueBytesMax)) })
+    yield rows
+    if (rows.length < KEYS_PER_PAGE) return
+    from = seek?.(rows.at(-1)!) ?? Buffer.concat([rows.at(-1)!.key, Buffer.of(0)])
   }
+}
+
+export async function* pagesOfKeys(
+  context: Pick<BlockContext, 'store'>,
+  range: KeyRange,
+  call: CallOptions | undefined,
+): AsyncGenerator<Uint8Array[]> {
+  for await (const rows of pagesOfRows(context, range, { ...call, valueBytesMax: 0 }))
+    yield rows.map(({ key }) => key)
 }
 
 /**
@@ -182,14 +202,14 @@ export async function* pagesOfKeys(
  * one contiguous block.
  */
 function nextCandidate(
-  last: Uint8Array,
+  last: StoredRow,
   kind: RowKind,
   state: JobPhase | undefined,
   nowMs: number,
 ): Uint8Array | undefined {
-  const position = positionOf(last)
+  const position = positionOf(last.key)
   if (position === undefined || mayMatch(last, kind, state, nowMs)) return undefined
-  const prefix = last.subarray(0, -utf8(encodePosition(position)).length)
+  const prefix = last.key.subarray(0, -utf8(encodePosition(position)).length)
   const firstDelayed = { id: '', priority: position.priority, dueAt: Math.floor(nowMs) + 1 }
   const rest = state === 'delayed' ? encodePosition(firstDelayed) : `${rankOf(position.priority)}\x01`
   return concatBytes([prefix, utf8(rest)])
@@ -205,14 +225,19 @@ async function hasDebouncedJobs(
 }
 
 /**
- * Whether a job may be in the wanted state, judged by its row key alone, so that the data of other jobs is not fetched.
+ * Whether a job may be in the wanted state, judged by the start of its row, so that the data of other jobs is not fetched.
  */
-function mayMatch(key: Uint8Array, kind: RowKind, state: JobPhase | undefined, nowMs: number): boolean {
+function mayMatch(
+  { key, value }: StoredRow,
+  kind: RowKind,
+  state: JobPhase | undefined,
+  nowMs: number,
+): boolean {
   if (kind !== 'job' && kind !== 'group') return true
   const position = positionOf(key)
   if (position === undefined) return kind === 'job' && state !== 'delayed'
   if (state === 'delayed') return position.dueAt > nowMs
-  return state === undefined || position.dueAt <= nowMs + CLOCK_MARGIN_MS
+  return state === undefined || isDue({ ...peekJob(value), ...position }, nowMs)
 }
 
 async function readJobs<Data, Result>(
@@ -226,14 +251,15 @@ async function readJobs<Data, Result>(
   const kind = kindOf(keys[0]!)
   const stored = await getMany(
     context.store,
-    [...keys, ...related('checkpoint'), ...(kind === 'end' ? related('dead') : [])],
+    [...keys, ...related('checkpoint'), ...(kind === 'end' ? [...related('dead'), ...related('used')] : [])],
     call,
   )
   const jobs = keys.map(async (key, at): Promise<ListedJob<Data, Result>[]> => {
     const { value, version } = stored[at]!
-    // Skip a row that has been deleted. Also skip the outcome row of a dead letter, because that job is listed from its
-    // dead-letter row.
-    if (value === undefined || stored[2 * keys.length + at]?.exists) return []
+    if (value === undefined) return []
+    // A dead letter is listed from its own row, and an id that is in use again by its new job.
+    const [letter, used] = [stored[2 * keys.length + at], stored[3 * keys.length + at]]
+    if ((letter !== undefined && letter.version >= version) || isOfEarlierJob({ version }, used)) return []
     const row: StoredRow = { key, value, version }
     const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]
     const rows = { live: dead || end ? undefined : row, dead, end, checkpoint: stored[keys.length + at]! }

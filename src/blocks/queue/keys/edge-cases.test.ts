@@ -46,9 +46,10 @@ test('a high limit does not make a worker read as many jobs, and is used in full
     })
     const done = withResolvers<void>()
     await using _worker = await queue.work(() => done.promise, { concurrency: 1_000 })
-    await eventually(async () => (await queue.count()).running, 300)
+    const observed = start().dure.queue('hooks')
+    await eventually(async () => (await observed.count()).running, 300)
     done.resolve()
-    await eventually(async () => (await queue.count()).waiting, 0)
+    await eventually(async () => (await observed.count()).waiting, 0)
     expect(jobsPerReadMax).toBeLessThan(50)
   }))
 

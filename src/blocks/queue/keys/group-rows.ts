@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto'
+import { utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Gate } from '../claim/rate-gate.ts'
 import { encodeJob, encodePosition, type JobMetadata, type Position, rowKey } from '../job-rows.ts'
 
 const NO_BYTES = new Uint8Array()
@@ -44,6 +46,13 @@ export const groupJobKey = (
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)
 
+/**
+ * The slot of a handler that still runs after its attempt was aborted. Its name sorts after the other slots, and is a
+ * number, so that workers of 0.3 count it too.
+ */
+export const abortedSlotKey = (queue: string, hash: string, slot: number, token: number): Uint8Array =>
+  groupKey(queue, hash, `${Section.slots}\x009999${slot}.${token}`)
+
 /** Writes a notice: a row that tells the workers that a key has a new job. All adds for one key write the same row. */
 export const putNotice = (queue: string, hash: string): Operation => ({
   kind: 'put',
@@ -59,11 +68,15 @@ export const turnKey = (queue: string, turn: Position): Uint8Array =>
 
 /**
  * Writes a turn: a job key's entry in the round-robin order. It is encoded like a job without data, so that
- * `JobScanner` can scan both.
+ * `JobScanner` can scan both. With `gate`, a delayed turn is also due once that has opened, whatever the reader's clock says.
  */
-export function putTurn(queue: string, turn: Position, isDelayed: boolean): Operation {
+export function putTurn(queue: string, turn: Position, isDelayed: boolean, gate?: Gate): Operation {
   const metadata = { id: turn.id, addedAt: isDelayed ? 0 : turn.dueAt, begun: 0 }
-  return { kind: 'put', key: turnKey(queue, turn), value: encodeJob(metadata, NO_BYTES) }
+  return {
+    kind: 'put',
+    key: turnKey(queue, turn),
+    value: encodeJob(metadata, gate ? utf8(JSON.stringify(gate)) : NO_BYTES),
+  }
 }
 
 /** Returns the round-robin position (turn) that schedules a job key when its delayed job becomes due. */

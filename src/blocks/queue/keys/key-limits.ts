@@ -3,10 +3,11 @@ import { checkNames, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/described.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Comparison, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
-import { rowKey } from '../job-rows.ts'
+import { partRange, rowKey } from '../job-rows.ts'
+import { putNotice, Section } from './group-rows.ts'
 
 /**
  * The highest allowed `perKey.concurrency`. It is limited because a worker reads all occupied concurrency slots of a
@@ -18,8 +19,8 @@ const KEY_CHARACTERS_MAX = 256
 /** Limits that apply to each key separately, across all workers. */
 export interface PerKey {
   /**
-   * Maximum number of jobs of one key that run at a time, from 1 to 1,000. A job that waits for a retry still counts, so
-   * with 1 the jobs of a key run in order.
+   * Maximum number of jobs of one key that run at a time, from 1 to 1,000. With 1, they run in the order in which
+   * they were added, and a job that waits for a retry holds back the others.
    */
   readonly concurrency?: number | undefined
   /** Maximum number of attempts per second for one key. Further jobs wait; none is dropped. */
@@ -163,6 +164,26 @@ export async function storeLimits(
     { event: 'limits-changed', where },
     `${where}: perKey changed from ${before} to ${after} for all workers, because the worker that starts last decides`,
   )
+  await wakeKeys(context, queue)
+}
+
+/** Has the workers look at each key that occupies a slot. Otherwise it would wait until one of its jobs has ended. */
+async function wakeKeys({ store }: BlockContext, queue: string): Promise<void> {
+  const limit = limits.commitOperationsMax
+  const { from: prefix, to } = partRange(queue, 'group')
+  for (let from = prefix; ; ) {
+    const blocked = new Set<string>()
+    let last: string | undefined
+    for await (const { key } of store.range({ from, to }, { limit, valueBytesMax: 0 })) {
+      const [hash, section] = text(key.subarray(prefix.length)).split('\0')
+      if (section === Section.slots) blocked.add(hash!)
+      last = hash
+    }
+    if (last === undefined) return
+    // The remaining rows of the last key are skipped, and may include its slots.
+    await store.commit({ operations: [...blocked.add(last)].map((hash) => putNotice(queue, hash)) })
+    from = rowKey(queue, 'group', `${last}\x01`)
+  }
 }
 
 export const describeLimits = ({ concurrency, perSecond }: PerKey): string =>

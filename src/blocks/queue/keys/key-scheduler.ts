@@ -5,13 +5,18 @@ import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import { stampOf } from '../../core/elapsed-time.ts'
 import { logOf } from '../../core/monitor.ts'
 import { type ClaimAttempt, type ClaimedJob, type ClaimWriter, hasFailed } from '../claim/claim-writer.ts'
+import { type Requeue, requeue } from '../claim/job-recovery.ts'
 import type { MalformedRow } from '../claim/job-scanner.ts'
+import { gateWaitMs } from '../claim/rate-gate.ts'
 import { countThatFits } from '../commit-size.ts'
+import type { Batches } from '../job-handler.ts'
 import { nextMoment } from '../job-id.ts'
 import { putRunning, withoutRepeats } from '../job-moves.ts'
-import { type Holder, positionOf, type StoredJob } from '../job-rows.ts'
+import { type Holder, positionOf, rowKey, type StoredJob } from '../job-rows.ts'
+import { CommitOrder } from './commit-order.ts'
 import { putNotice, putTurn } from './group-rows.ts'
 import { describeLimits, type PerKey, readLimits, type StoredLimits, storeLimits } from './key-limits.ts'
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
@@ -19,6 +24,8 @@ import { readGroup } from './read-group.ts'
 
 /** The maximum number of job keys that are read concurrently. */
 const KEYS_PER_PASS = 128
+/** The maximum number of jobs that are read for one key, unless they form a batch. */
+const JOBS_PER_TURN_MAX = 24
 /**
  * The number of comparisons that every commit of this scheduler needs: for the session, the pause flag and the per-key
  * limits.
@@ -30,9 +37,10 @@ interface Dependencies {
   readonly where: string
   readonly session: ClaimSession
   readonly writer: ClaimWriter
-  /** The per-key limits that this worker was started with. */
-  readonly perKey: PerKey | undefined
-  readonly batchSize: number
+  /** The per-key limits that this worker was started with, or `stored` if it does not know the queue's options. */
+  readonly perKey: PerKey | 'stored' | undefined
+  readonly batches?: Batches | undefined
+  readonly dismissalOf: (job: StoredJob) => Promise<Requeue | undefined>
   readonly breaker: CircuitBreaker
   /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
   readonly mayProbe: () => boolean
@@ -63,6 +71,7 @@ export class KeyScheduler {
    * key to their row keys.
    */
   readonly #taken = new Map<string, Set<Uint8Array>>()
+  readonly #order: CommitOrder
   #lease: Lease | undefined
   #frontier: PlanInput['frontier']
   #limits: StoredLimits | undefined
@@ -70,6 +79,7 @@ export class KeyScheduler {
   constructor(context: BlockContext, dependencies: Dependencies) {
     this.#context = context
     this.#dependencies = dependencies
+    this.#order = new CommitOrder(context, dependencies.queue)
   }
 
   /**
@@ -96,26 +106,45 @@ export class KeyScheduler {
    * round-robin order. If a commit is refused or fails, its keys stay claimed by this worker for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, batchSize, onMalformed } = this.#dependencies
+    const { queue, writer, batches, dismissalOf, onMalformed, onWritten } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
     const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
-    const count = Math.max(batchSize, Math.ceil(free / taken.length))
+    const count = batches?.size ?? Math.min(Math.max(1, Math.ceil(free / taken.length)), JOBS_PER_TURN_MAX)
     const { concurrency } = limits
     const holdsBack = this.#holdsBackAllButProbe()
     const readAtMs = this.#context.runtime.clock.wallMs()
     const visits = await Promise.all(
       taken.map(async ([hash, keys]): Promise<Visit> => {
-        const group = await readGroup(this.#context, { queue, hash, concurrency, count, holdsBack })
+        const [group, gate] = await Promise.all([
+          readGroup(this.#context, {
+            queue,
+            hash,
+            concurrency,
+            count,
+            holdsBack,
+            dismissalOf,
+            order: this.#order,
+          }),
+          limits.perSecond === undefined ? undefined : this.#readGate(hash),
+        ])
         const turns = [...keys].flatMap((key) => positionOf(key) ?? [])
-        return { group, turns, hasNotice: turns.length < keys.size }
+        return { group, gate, turns, hasNotice: turns.length < keys.size }
       }),
     )
     const malformed = visits.flatMap(({ group }) => group.malformed)
     if (malformed.length > 0) await onMalformed(malformed)
+    const dismissed = visits.flatMap(({ group }) => group.dismissed)
+    if (dismissed.length > 0) await requeue(this.#context, dismissed)
+    for (const { key } of dismissed.flatMap(({ operations }) => operations)) onWritten(key)
     const session = await this.#dependencies.session.open()
     if (!this.hasTurns) return
     const plans = planTurns({
-      ...{ queue, visits, limits, batchSize, frontier: this.#frontier },
+      queue,
+      visits,
+      limits,
+      batches,
+      frontier: this.#frontier,
+      stamp: stampOf(this.#context.runtime),
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })
@@ -216,19 +245,29 @@ export class KeyScheduler {
     if (keys?.size === 0) this.#taken.delete(hash)
   }
 
+  async #readGate(hash: string): Promise<Visit['gate']> {
+    const { store, runtime } = this.#context
+    const key = rowKey(this.#dependencies.queue, 'gate', hash)
+    const { value, version } = await store.get(key)
+    return { row: { key, version }, waitMs: value === undefined ? 0 : gateWaitMs(runtime, value) }
+  }
+
   async #readLimits(): Promise<StoredLimits> {
     const { queue, where, perKey } = this.#dependencies
     let limits = await readLimits(this.#context, queue)
     // Store this worker's per-key limits again if they are missing, which happens if the queue was removed while it
     // ran.
-    if (perKey !== undefined && limits.row.version === absent) {
+    if (typeof perKey === 'object' && limits.row.version === absent) {
       await storeLimits(this.#context, { queue, where }, perKey)
       limits = await readLimits(this.#context, queue)
     }
-    if (perKey !== undefined && describeLimits(perKey) !== describeLimits(limits)) {
+    const stored = describeLimits(limits)
+    if (perKey !== 'stored' && describeLimits(perKey ?? {}) !== stored) {
       logOf(this.#context).warn(
         { event: 'limits-changed', where },
-        `${where}: this worker was started with perKey ${describeLimits(perKey)}, and now applies ${describeLimits(limits)} from a worker that started later`,
+        perKey === undefined
+          ? `${where}: this worker has no perKey, but applies the stored limits ${stored}: pass the same perKey, or perKey: {} to remove them`
+          : `${where}: this worker was started with perKey ${describeLimits(perKey)}, and now applies ${stored} from a worker that started later`,
       )
     }
     this.#limits = limits

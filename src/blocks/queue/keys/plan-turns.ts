@@ -2,6 +2,10 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits as storeLimits } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
+import type { Stamp } from '../../core/elapsed-time.ts'
+import { ABORTED_POLL_MS } from '../aborted-handlers.ts'
+import { burstOf, putGate } from '../claim/rate-gate.ts'
+import type { Batches } from '../job-handler.ts'
 import type { Moment } from '../job-id.ts'
 import { NEVER, type Position, type StoredJob } from '../job-rows.ts'
 import { putTurn, slotKey, turnFor } from './group-rows.ts'
@@ -31,6 +35,8 @@ export interface Visit {
   /** The key's claimed entries in the round-robin order. Empty if only its notice of a new job was claimed. */
   readonly turns: readonly Position[]
   readonly hasNotice: boolean
+  /** The row of the key's rate limit, if there is a limit, and the time until it allows a job. */
+  readonly gate: { readonly row: Comparison; readonly waitMs: number } | undefined
 }
 
 export interface PlanInput {
@@ -39,8 +45,9 @@ export interface PlanInput {
   readonly limits: PerKey
   /** The number of free concurrency slots of this worker. */
   readonly free: number
-  /** How many jobs one job key starts in each round of the round-robin. */
-  readonly batchSize: number
+  /** For a batch worker, a key starts one batch per turn. */
+  readonly batches: Batches | undefined
+  readonly stamp: Stamp
   /**
    * The queue position of the last row that this worker claimed. It is set only if more work is waiting behind that
    * row, and stops the claimed job keys from starting extra jobs ahead of that work.
@@ -76,9 +83,11 @@ interface Contender {
 export function planTurns(input: PlanInput): GroupPlan[] {
   const now = input.nextMoment()
   const contenders = new Map<Visit, Contender>()
+  const filling = new Map<Visit, number>()
   const plans: GroupPlan[] = []
   const visits = input.visits.filter((visit) => {
-    const jobs = visit.group.startable.slice(0, burstOf(visit.group, input.limits, now.atMs))
+    const { jobs, filledAt } = readyJobs(input, visit, now.atMs)
+    if (filledAt !== undefined) filling.set(visit, filledAt)
     if (jobs.length === 0) return true
     const priority = Math.max(...jobs.map((job) => job.priority))
     const queued = queuedTurn(visit)
@@ -103,17 +112,45 @@ export function planTurns(input: PlanInput): GroupPlan[] {
   )
   // Requeue the served job keys at the back of the round-robin, keeping their relative order.
   for (const [visit, contender] of inOrder) plans.push(planOf(input, visit, contender))
-  for (const visit of visits) if (!contenders.has(visit)) plans.push(planOf(input, visit, undefined))
+  for (const visit of visits)
+    if (!contenders.has(visit)) plans.push(planOf(input, visit, undefined, filling.get(visit)))
   return plans
 }
 
-/**
- * How many jobs of a key its rate limit allows now. Up to 100 ms worth are allowed at once, so that a high rate does
- * not need a commit per job.
- */
-function burstOf({ state }: Group, { perSecond }: PerKey, nowMs: number): number {
-  if (perSecond === undefined) return Number.POSITIVE_INFINITY
-  return (state?.nextAt ?? 0) > nowMs ? 0 : Math.ceil(perSecond / 10)
+/** The time at which a key's rate limit allows another job, unless it does now. */
+function opensAt({ gate, group: { state } }: Visit, nowMs: number): number | undefined {
+  if (gate === undefined) return undefined
+  // Turns are due at whole milliseconds, so a fraction is not worth another turn.
+  const atMs = Math.max(nowMs + Math.floor(gate.waitMs), state?.hasGate ? 0 : (state?.nextAt ?? 0))
+  return atMs > nowMs ? atMs : undefined
+}
+
+/** The jobs that a key may start now, given its rate limit. While its batch fills there are none, until `filledAt`. */
+function readyJobs(
+  { limits: { perSecond, concurrency }, batches }: PlanInput,
+  visit: Visit,
+  nowMs: number,
+): { readonly jobs: readonly StoredJob[]; readonly filledAt?: number } {
+  const { startable, next } = visit.group
+  if (startable.length === 0 || opensAt(visit, nowMs) !== undefined) return { jobs: [] }
+  let size = perSecond === undefined ? Number.POSITIVE_INFINITY : burstOf(perSecond, batches?.waitMs)
+  if (batches === undefined) return { jobs: startable.slice(0, size) }
+  const jobs = startable.filter((job, at) => {
+    size = Math.min(
+      size,
+      concurrency ?? size,
+      batches.sizeFor(concurrency === undefined ? job : { ...job, slot: 0 }),
+    )
+    return at < size
+  })
+  const firstAt = Math.min(...jobs.map(({ dueAt }) => dueAt))
+  const filledAt = firstAt + batches.waitMs
+  const mayGrow = jobs.length < size && next === undefined
+  // The first job may also be ahead of this clock. Waiting must neither add that skew, nor let a job expire.
+  const mayWait =
+    Math.abs(nowMs - firstAt) < batches.waitMs &&
+    jobs.every(({ expiresAt = NEVER }) => expiresAt > filledAt + batches.waitMs)
+  return mayGrow && mayWait ? { jobs: [], filledAt } : { jobs }
 }
 
 /**
@@ -141,7 +178,7 @@ const comparePlaces = (left: Place, right: Place): number =>
   right.priority - left.priority || left.dueAt - right.dueAt || (left.order ?? 0) - (right.order ?? 0)
 
 /** Divides the worker's free concurrency slots among the job keys: by priority, and round-robin within a priority. */
-function shareSlots(contenders: readonly Contender[], { free, frontier, batchSize }: PlanInput): void {
+function shareSlots(contenders: readonly Contender[], { free, frontier, batches }: PlanInput): void {
   const mayStart = ({ place, jobs, count }: Contender): boolean => {
     if (count === jobs.length) return false
     if (frontier === undefined) return true
@@ -150,26 +187,38 @@ function shareSlots(contenders: readonly Contender[], { free, frontier, batchSiz
   const priorityOf = ({ place, jobs, count }: Contender): number =>
     count === 0 ? place.priority : jobs[count]!.priority
   let remaining = free
+  let calls = batches?.free ?? free
   for (let round = contenders.filter(mayStart); round.length > 0; round = round.filter(mayStart)) {
     const highest = Math.max(...round.map(priorityOf))
     for (const contender of round) {
-      if (remaining === 0) return
+      if (remaining === 0 || calls === 0) return
       if (priorityOf(contender) !== highest) continue
-      const count = Math.min(batchSize, remaining, contender.jobs.length - contender.count)
+      const count = batches === undefined ? 1 : Math.min(remaining, contender.jobs.length)
       contender.count += count
       remaining -= count
+      calls--
     }
   }
 }
 
-function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined): GroupPlan {
+function planOf(
+  input: PlanInput,
+  visit: Visit,
+  contender: Contender | undefined,
+  filledAt?: number,
+): GroupPlan {
   const { queue, limits } = input
   const { hash, state, stateRow, startable, delayed } = visit.group
   const now = input.nextMoment()
   const comparisons: Comparison[] = [stateRow]
   const operations: Operation[] = []
   const slots = new Set(visit.group.slots)
-  const started = startable.slice(0, contender?.count ?? 0).map((job): StoredJob => {
+  const started = startable.slice(0, contender?.count ?? 0).map((waiting): StoredJob => {
+    const job = {
+      ...waiting,
+      addedIn: waiting.addedIn ?? waiting.version,
+      isUnordered: limits.concurrency !== 1,
+    }
     comparisons.push({ key: job.key, version: job.version })
     operations.push({ kind: 'delete', key: job.key })
     if (limits.concurrency === undefined || job.slot !== undefined) return job
@@ -180,20 +229,33 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
     operations.push({ kind: 'put', key: slotKey(queue, hash, slot), value: utf8('') })
     return { ...job, slot }
   })
-  const nextAt = nextStartAt(state, limits, started.length, now.atMs)
+  let nextAt = opensAt(visit, now.atMs)
+  let hasGate = nextAt === undefined ? undefined : state?.hasGate
+  if (visit.gate !== undefined && started.length > 0) {
+    const closedMs = (started.length * 1_000) / limits.perSecond!
+    comparisons.push(visit.gate.row)
+    operations.push(putGate(visit.gate.row.key, { ...input.stamp, closedMs }))
+    nextAt = now.atMs + closedMs
+    hasGate = true
+  }
   const running = started.map((job) => job.priority)
   if (visit.group.slots.size > 0 && state?.priority !== undefined) running.push(state.priority)
   const priority = slots.size > 0 && running.length > 0 ? Math.min(...running) : undefined
   const wasPassedOver = contender !== undefined && started.length === 0
   const needed = wasPassedOver
     ? contender.place
-    : nextTurn(visit.group, started.length, { nextAt, priority }, now)
+    : nextTurn(visit.group, started.length, { nextAt: filledAt ?? nextAt, priority }, now)
   // Reuse the job key's existing turn in the round-robin order if it comes early enough. It is never deleted, because
   // another worker may rely on it.
   const queued = queuedTurn(visit)
   const turn =
     queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
-  if (turn !== undefined) operations.push(putTurn(queue, turn, turn.dueAt > now.atMs))
+  if (turn !== undefined) {
+    const closedMs = turn.dueAt - now.atMs
+    operations.push(
+      putTurn(queue, turn, closedMs > 0, closedMs > 0 ? { ...input.stamp, closedMs } : undefined),
+    )
+  }
   // Rewrite the turn rows that schedule this key when its delayed jobs become due. They normally exist already, but a
   // turn is lost if another job with the same due time is removed, or if a worker claims the turn and dies.
   if (visit.hasNotice || turn === undefined) {
@@ -201,7 +263,7 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
       if (job.dueAt !== NEVER) operations.push(putTurn(queue, turnFor(hash, job), true))
   }
 
-  const value = JSON.stringify({ turn, nextAt, priority } satisfies GroupState)
+  const value = JSON.stringify({ turn, nextAt, hasGate, priority } satisfies GroupState)
   const isIdle = turn === undefined && slots.size === 0
   if (isIdle && nextAt === undefined) {
     if (state !== undefined) operations.push({ kind: 'delete', key: stateRow.key })
@@ -211,17 +273,6 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
   } else if (state === undefined || value !== JSON.stringify(state))
     operations.push({ kind: 'put', key: stateRow.key, value: utf8(value) })
   return { hash, started, comparisons, operations }
-}
-
-function nextStartAt(
-  state: GroupState | undefined,
-  { perSecond }: PerKey,
-  started: number,
-  nowMs: number,
-): number | undefined {
-  if (perSecond === undefined) return undefined
-  const nextAt = started > 0 ? nowMs + (started * 1_000) / perSecond : state?.nextAt
-  return nextAt !== undefined && nextAt > nowMs ? nextAt : undefined
 }
 
 /**
@@ -238,6 +289,7 @@ function nextTurn(group: Group, started: number, state: GroupState, now: Moment)
   })
   const job = startable[started] ?? (next?.needsSlot === false ? next.job : undefined)
   if (job !== undefined) return at(job, now.atMs)
+  if (next !== undefined && group.abortedSlots > 0) return at(next.job, now.atMs + ABORTED_POLL_MS)
   if (heldBack !== undefined) {
     const { min, max } = HELD_BACK_POLL_MS
     return at(heldBack, now.atMs + Math.min(Math.max((now.atMs - heldBack.failedAt!) / 4, min), max))

@@ -1,14 +1,21 @@
 import { compareBytes, prefixEnd, text } from '../../../foundation/bytes.ts'
 import type { Comparison, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { isMarkValid } from '../aborted-handlers.ts'
+import type { Requeue } from '../claim/job-recovery.ts'
 import type { MalformedRow } from '../claim/job-scanner.ts'
 import { decodeJobOrError, isDue, type Position, rankOf, type StoredJob } from '../job-rows.ts'
-import { groupKey, Section } from './group-rows.ts'
+import { mayBeDismissed } from '../prepare-job.ts'
+import type { CommitOrder } from './commit-order.ts'
+import { groupKey, Section, sectionOf } from './group-rows.ts'
 import { CONCURRENCY_MAX } from './key-limits.ts'
 
-/** Maximum number of jobs that one job key starts at once, so that they fit into one commit. */
-const JOBS_MAX = 24
+/** The operations of one commit that a key may use for its jobs. The rest is for its turns and its state. */
+const OPERATIONS_MAX = limits.commitOperationsMax - 8
+/** Maximum number of expired or postponed jobs to pass in one turn of a key. */
+const DISMISSED_MAX = 128
 const BYTES_MAX = 400_000
 /**
  * How many rows the first read of a job key allows for concurrency slots. A key with more occupied slots needs another
@@ -23,6 +30,8 @@ export interface GroupState {
   readonly turn?: Position | undefined
   /** The earliest time at which the rate limit allows another attempt. */
   readonly nextAt?: number | undefined
+  /** Whether the key's `gate` row decides instead of `nextAt`, which workers of 0.3 use. */
+  readonly hasGate?: boolean | undefined
   /** The lowest priority of the jobs that occupy this key's concurrency slots. */
   readonly priority?: number | undefined
 }
@@ -34,6 +43,8 @@ export interface Group {
   state: GroupState | undefined
   stateRow: Comparison
   readonly slots: Set<number>
+  /** The number of further slots that aborted handlers occupy. */
+  abortedSlots: number
   /** Due jobs that the concurrency limit allows to start, in order. */
   readonly startable: StoredJob[]
   /** The first due job after those in `startable`, and whether it has to wait for a concurrency slot of its key. */
@@ -43,6 +54,8 @@ export interface Group {
   /** A due retry that the circuit breaker holds back. */
   heldBack?: StoredJob
   readonly malformed: MalformedRow[]
+  /** The writes for due jobs that have expired, or are postponed. */
+  readonly dismissed: Requeue[]
 }
 
 interface GroupQuery {
@@ -52,38 +65,93 @@ interface GroupQuery {
   /** How many startable jobs to read. */
   readonly count: number
   readonly holdsBack: (job: StoredJob) => boolean
+  readonly dismissalOf: (job: StoredJob) => Promise<Requeue | undefined>
+  readonly order: CommitOrder
 }
 
-/**
- * Reads the state and the first jobs of a job key. That takes one request, one more for each priority that has only
- * delayed jobs, and two more if many concurrency slots are occupied.
- */
-export async function readGroup({ store, runtime }: BlockContext, query: GroupQuery): Promise<Group> {
-  const { queue, hash, concurrency, holdsBack } = query
-  const count = Math.min(query.count, JOBS_MAX)
-  const prefix = groupKey(queue, hash)
-  const stateRow = { key: groupKey(queue, hash, Section.state), version: absent }
+type DueJob = StoredJob & { readonly sizeBytes: number }
+
+/** Reads the state of a job key, and the jobs that it may start. */
+export async function readGroup(context: BlockContext, query: GroupQuery): Promise<Group> {
+  const { queue, hash, concurrency } = query
   const group: Group = {
     hash,
     state: undefined,
-    stateRow,
+    stateRow: { key: groupKey(queue, hash, Section.state), version: absent },
     slots: new Set(),
+    abortedSlots: 0,
     startable: [],
     delayed: [],
     malformed: [],
+    dismissed: [],
   }
+  // Starting a job moves its row, and may occupy a slot.
+  const countMax = (): number =>
+    Math.min(
+      query.count,
+      Math.floor((OPERATIONS_MAX - group.delayed.length) / (concurrency === undefined ? 2 : 3)),
+    )
+  const due = await readDueJobs(context, { ...query, count: countMax() }, group)
+  let [free, sizeBytes] = [freeSlots(group, query), 0]
+  for (const job of due.sort(compareJobs)) {
+    const needsSlot = job.slot === undefined ? free-- <= 0 : free < 0 && group.abortedSlots > 0
+    if (needsSlot || group.startable.length >= countMax() || sizeBytes > BYTES_MAX) {
+      group.next = { job, needsSlot }
+      break
+    }
+    sizeBytes += job.sizeBytes
+    group.startable.push(job)
+  }
+  if (concurrency === 1 && (group.next !== undefined || group.delayed.length > 0))
+    await startOldest(query, group)
+  return group
+}
+
+const freeSlots = (
+  { slots, abortedSlots }: Group,
+  { concurrency = Number.POSITIVE_INFINITY }: GroupQuery,
+): number => concurrency - slots.size - abortedSlots
+
+/** Jobs that hold a slot go first. The others go by priority, and within it retries before first attempts. */
+const compareJobs = (left: StoredJob, right: StoredJob): number =>
+  Number(left.slot === undefined) - Number(right.slot === undefined) ||
+  right.priority - left.priority ||
+  sectionOf(left).charCodeAt(0) - sectionOf(right).charCodeAt(0) ||
+  left.dueAt - right.dueAt
+
+/** Replaces the startable job of an ordered key if another one was added before it. */
+async function startOldest({ hash, order, dismissalOf }: GroupQuery, group: Group): Promise<void> {
+  const [head] = group.startable
+  if (head === undefined || sectionOf(head) !== Section.waiting || !isDue(head, 0)) return
+  const oldest = await order.oldest(hash, head)
+  if (oldest === head) return
+  const dismissal = await dismissalOf(oldest)
+  group.startable.pop()
+  if (dismissal === undefined) group.startable.push(oldest)
+  else group.dismissed.push(dismissal)
+  group.next = { job: head, needsSlot: dismissal === undefined }
+}
+
+/**
+ * Returns the first due jobs of each section, one more than could start, and records all other rows in `group`. That takes
+ * one request, one more for each long run of rows to skip, and two more if many concurrency slots are occupied.
+ */
+async function readDueJobs(context: BlockContext, query: GroupQuery, group: Group): Promise<DueJob[]> {
+  const { store, runtime } = context
+  const { queue, hash, concurrency, count, holdsBack } = query
+  const prefix = groupKey(queue, hash)
   const nowMs = runtime.clock.wallMs()
   const pageRows = 2 + Math.min(concurrency ?? 0, SLOTS_PER_PAGE) + Math.min(count, concurrency ?? count)
   const afterSlots = prefixEnd(groupKey(queue, hash, Section.slots))!
+  const due: DueJob[] = []
+  let section = { name: '', jobs: 0, sizeBytes: 0 }
   let readsSlots = false
-  let slotsNeeded = 0
-  let sizeBytes = 0
-  /**
-   * Rows with this key prefix are skipped. It is set when no further job of the current section and priority can start.
-   */
+  /** Rows with this key prefix are skipped, because no further job of that section or priority can start. */
   let skipped: string | undefined
   for (let from = prefix; ; ) {
-    const [to, limit] = readsSlots ? [afterSlots, CONCURRENCY_MAX] : [prefixEnd(prefix), pageRows]
+    const [to, limit] = readsSlots
+      ? [afterSlots, 2 * CONCURRENCY_MAX]
+      : [prefixEnd(prefix), pageRows + group.dismissed.length]
     let rowCount = 0
     for await (const row of store.range({ from, to }, { limit, pageSize: limit })) {
       rowCount++
@@ -97,7 +165,8 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
         continue
       }
       if (rest[0] === Section.slots) {
-        group.slots.add(Number(rest.slice(2)))
+        if (row.value.length === 0) group.slots.add(Number(rest.slice(2)))
+        else if (await isMarkValid(context, row)) group.abortedSlots++
         continue
       }
       const job = decodeJobOrError(row)
@@ -111,18 +180,21 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
         skipped = `${rest[0]}\0${rankOf(job.priority)}\0`
         continue
       }
-      const isLimited = concurrency !== undefined && job.slot === undefined
-      const needsSlot = isLimited && group.slots.size + slotsNeeded >= concurrency
-      if (needsSlot || group.startable.length >= count || sizeBytes > BYTES_MAX) {
-        group.next = { job, needsSlot }
-        return group
+      const dismissal = mayBeDismissed(job) && (await query.dismissalOf(job))
+      if (dismissal) {
+        if (group.dismissed.push(dismissal) < DISMISSED_MAX) continue
+        group.next = { job, needsSlot: false }
+        return due
       }
-      if (isLimited) slotsNeeded++
-      sizeBytes += row.value.length
-      group.startable.push(job)
+      due.push({ ...job, sizeBytes: row.value.length })
+      if (rest[0] !== section.name) section = { name: rest[0]!, jobs: 0, sizeBytes: 0 }
+      const wanted = job.slot === undefined ? Math.min(count, freeSlots(group, query)) : count
+      if (section.jobs++ >= wanted || section.sizeBytes > BYTES_MAX) skipped = section.name
+      if (skipped === Section.waiting) return due
+      section.sizeBytes += row.value.length
     }
     if (readsSlots) from = afterSlots
-    else if (rowCount < limit) return group
+    else if (rowCount < limit) return due
     else if (skipped !== undefined) from = prefixEnd(groupKey(queue, hash, skipped))!
     readsSlots = compareBytes(from, afterSlots) < 0
   }

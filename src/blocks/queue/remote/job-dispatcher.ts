@@ -12,6 +12,7 @@ import { runSchedules } from '../../stored-schedule/schedule-runner.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { JobClaimer } from '../claim/job-claimer.ts'
 import { malformedRowHandler } from '../claim/malformed-rows.ts'
+import { isSuspect } from '../claim/suspects.ts'
 import { ConcurrencySlots } from '../concurrency-slots.ts'
 import { rowKey } from '../job-rows.ts'
 import { JobHandover, type Offer, type Recipient } from './job-handover.ts'
@@ -116,7 +117,11 @@ class JobDispatcher {
     this.#where = where
     this.#session = new ClaimSession(context)
     this.#claimer = new JobClaimer(context, this.#session, {
-      ...{ queue, where, perSecond, perKey: undefined, batchSize: 1, slots: this.#slots },
+      queue,
+      where,
+      perSecond,
+      perKey: 'stored',
+      slots: this.#slots,
       breaker: disabledBreaker(context),
       mayProbe: () => false,
       onMalformed: malformedRowHandler(context, { queue, where, keepsResults: true }),
@@ -253,7 +258,10 @@ class JobDispatcher {
     for (const poll of this.#polls) {
       if (poll.isServed || jobs.length === 0) continue
       poll.isServed = true
-      const offers = Promise.all(jobs.splice(0, poll.max).map((job) => this.#handover.prepare(job, poll)))
+      // A job that may crash its worker is handed over alone.
+      const suspectAt = jobs.findIndex((job) => isSuspect(job, poll.lease.attempts))
+      const share = suspectAt === -1 ? poll.max : Math.min(poll.max, Math.max(1, suspectAt))
+      const offers = Promise.all(jobs.splice(0, share).map((job) => this.#handover.prepare(job, poll)))
       preparing.push(offers)
       this.#track(
         offers.then((all) =>

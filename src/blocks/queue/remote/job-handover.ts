@@ -11,8 +11,8 @@ import { countThatFits } from '../commit-size.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import { JobCompleter } from '../job-completer.ts'
 import type { Completion } from '../job-failures.ts'
-import { locationInId } from '../job-id.ts'
-import { enqueue, putLocator, putRunning } from '../job-moves.ts'
+import { identityOf, locationInId } from '../job-id.ts'
+import { putLocator, putRunning, unclaim } from '../job-moves.ts'
 import { encodePosition, type Holder, withoutLabel } from '../job-rows.ts'
 import { needsPreparation, prepareJob, refuseIfExhausted } from '../prepare-job.ts'
 import { failureCompletion, outcomesOf } from './remote-failures.ts'
@@ -59,7 +59,7 @@ export class JobHandover {
    * that outcome and returns undefined.
    */
   async prepare(found: ClaimedJob, { reader, lease }: Recipient): Promise<Offer | undefined> {
-    const target = { outcomes: outcomesOf(reader, found), where: this.#dependencies.where }
+    const target = { outcomes: outcomesOf(reader), where: this.#dependencies.where }
     const prepared = needsPreparation(found)
       ? await this.#task.retryUntilStopped(found.lease.signal, () => prepareJob(this.#context, target, found))
       : found
@@ -99,8 +99,7 @@ export class JobHandover {
 
   /** Requeues a job that no remote worker has received. It keeps its queue position and its attempt count. */
   async giveBack(claimed: ClaimedJob): Promise<void> {
-    const requeued = enqueue(this.#dependencies.queue, { ...claimed, begun: claimed.begun - 1 })
-    await this.#store(claimed, { operations: [{ kind: 'delete', key: claimed.key }, ...requeued] })
+    await this.#store(claimed, { operations: unclaim(this.#dependencies.queue, claimed) })
   }
 
   /**
@@ -109,9 +108,12 @@ export class JobHandover {
    */
   #relabel(claimed: ClaimedJob, holder: Holder): Operation[] {
     const { queue } = this.#dependencies
-    const job = { ...claimed, begun: claimed.begun - 1 }
+    const job = { ...claimed, begun: claimed.begun - 1, isRecovering: false }
     if (hasPositionInId(job)) return [putRunning(queue, job, holder)]
-    return [putRunning(queue, { ...job, isMoved: true }, holder), putLocator(queue, job)]
+    return [
+      putRunning(queue, { ...job, identity: identityOf(job), isMoved: true }, holder),
+      putLocator(queue, job),
+    ]
   }
 
   /**
@@ -164,8 +166,11 @@ export class JobHandover {
     return offers ?? []
   }
 
-  async #store({ key, version, lease }: ClaimedJob, { operations, report }: Completion): Promise<undefined> {
-    const outcome = await this.#completer.write({ claimed: { key, version }, lease, operations })
+  async #store(
+    { key, version, lease }: ClaimedJob,
+    { operations, prepare, report }: Completion,
+  ): Promise<undefined> {
+    const outcome = await this.#completer.write({ claimed: { key, version }, lease, operations, prepare })
     if (outcome === 'refused') return
     report?.()
     for (const operation of operations)

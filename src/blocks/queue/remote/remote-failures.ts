@@ -16,14 +16,10 @@ type Source = Omit<QueueReader<unknown>, 'read'>
 export const disabledBreaker = ({ runtime }: BlockContext): CircuitBreaker =>
   new CircuitBreaker(runtime.clock, { attempts: 1 })
 
-/**
- * Returns where and for how long a job's outcome is stored. A server does not know the options of the application's
- * queue, so it uses the `keepMs` that the job was added with.
- */
-export const outcomesOf = ({ context, queue, keepMs }: Source, job: StoredJob): Outcomes => ({
+export const outcomesOf = ({ context, queue, keepMs }: Source): Outcomes => ({
   runtime: context.runtime,
   queue,
-  keepMs: keepMs ?? job.keepMs,
+  keepMs,
 })
 
 /**
@@ -40,7 +36,7 @@ export function failureCompletion(
   const where = `queue ${queue}`
   const failures = new JobFailures(context, {
     where,
-    outcomes: outcomesOf(source, job),
+    outcomes: outcomesOf(source),
     policy: new FailurePolicy(context, { kind: 'job', where }, lease),
     breaker: disabledBreaker(context),
     onBreakerChange: () => undefined,

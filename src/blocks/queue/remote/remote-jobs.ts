@@ -6,12 +6,13 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
-import { type Claim, claimOf } from '../../core/claim/claim.ts'
+import { type Claim, type Confirmation, claimOf } from '../../core/claim/claim.ts'
 import { checkDelay, DEFAULT_ATTEMPTS, type FailureAction } from '../../core/failure-policy.ts'
+import { unmarkAborted } from '../aborted-handlers.ts'
 import { recordAttempt } from '../activity/record-activity.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import { putProgress } from '../job-moves.ts'
-import { completionOperations, type EncodedOutcome, resultOf } from '../job-outcome.ts'
+import { completionOperations, confirmedResult, type EncodedOutcome } from '../job-outcome.ts'
 import { encodeProgress } from '../job-progress.ts'
 import { type PerKey, storeLimits } from '../keys/key-limits.ts'
 import { checkKey } from '../new-jobs.ts'
@@ -118,12 +119,13 @@ export class RemoteJobs<Data, Result> {
     options: CallOptions = {},
   ): Promise<readonly TicketResult[]> {
     const tickets = checkTickets(jobs, options)
-    const results = jobs.map(encodeResult)
+    const results = jobs.map(confirmedResult)
     const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => ({
       unchanged: held.checkpoint,
-      operations: completionOperations(outcomesOf(this.#reader, held.job), held.job, results[at]!),
+      operations: completionOperations(outcomesOf(this.#reader), held.job, results[at]!),
       report: () => this.#count(held, false),
     }))
+    await this.#endCancelled(tickets, refusals, options)
     return resultsOf(
       tickets,
       refusals.map((refusal) => (refusal?.isCompleted ? undefined : refusal)),
@@ -138,14 +140,15 @@ export class RemoteJobs<Data, Result> {
     const tickets = checkTickets(jobs, options)
     const failures = jobs.map((job) => [job.error, actionOf(job)] as const)
     const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => {
-      const { operations, report } = failureCompletion(this.#reader, held, ...failures[at]!)
+      const { operations, prepare, report } = failureCompletion(this.#reader, held, ...failures[at]!)
       // Count the attempt as failed in the statistics, unless the job was snoozed, in which case `report` is undefined.
       const reportFailure = (): void => {
         report?.()
         this.#count(held, true)
       }
-      return { unchanged: held.checkpoint, operations, ...(report && { report: reportFailure }) }
+      return { unchanged: held.checkpoint, operations, prepare, ...(report && { report: reportFailure }) }
     })
+    await this.#endCancelled(tickets, refusals, options)
     return resultsOf(tickets, refusals)
   }
 
@@ -157,7 +160,7 @@ export class RemoteJobs<Data, Result> {
   async attach(job: JobSuccess<Result>, options: CallOptions = {}): Promise<Claim> {
     const reader = this.#reader
     const tickets = checkTickets([job], options)
-    const result = encodeResult(job)
+    const result = confirmedResult(job)
     const [held] = await readHeld(reader, tickets, options)
     if (held === undefined) {
       const { code, message } = await refusalOf(reader, tickets[0]!, options)
@@ -166,12 +169,25 @@ export class RemoteJobs<Data, Result> {
     // A heartbeat may store progress after this read, so the progress row is deleted even if the read did not find it.
     const ending = { ...held.job, hasProgress: true }
     const { key, version } = ending
-    return claimOf(reader.context.store, [{ key, version }], new AbortController().signal, {
+    const confirming = (outcome: EncodedOutcome): Confirmation => ({
       get operations() {
-        return completionOperations(outcomesOf(reader, ending), ending, result)
+        return completionOperations(outcomesOf(reader), ending, outcome)
       },
       confirmed: () => this.#count(held, false),
+      withResult: (own) => confirming(confirmedResult({ ...tickets[0]!, result: own })),
     })
+    return claimOf(reader.context.store, [{ key, version }], new AbortController().signal, confirming(result))
+  }
+
+  /** A worker that reports the end of a cancelled job has stopped working on it, so the job's slot is free. */
+  async #endCancelled(
+    tickets: readonly JobTicket[],
+    refusals: readonly (Refusal | undefined)[],
+    call: CallOptions,
+  ): Promise<void> {
+    const { context, queue } = this.#reader
+    const cancelled = tickets.filter((_, at) => refusals[at]?.code === 'job-cancelled')
+    await Promise.all(cancelled.map((ticket) => unmarkAborted(context, queue, ticket, call)))
   }
 
   #count({ job, lease: { claimedAt } }: HeldJob, isFailed: boolean): void {
@@ -201,15 +217,6 @@ function checkTickets(jobs: readonly JobTicket[], options: CallOptions): JobTick
       refuseArgument(`the call has the job ${id} twice`, 'pass each job once')
     return { id, token }
   })
-}
-
-function encodeResult({ id, token, result }: JobSuccess<unknown>): EncodedOutcome {
-  try {
-    return resultOf(result, token)
-  } catch (cause) {
-    if (!(cause instanceof DureError)) throw cause
-    throw new DureError('invalid', `the result of job ${id} cannot be stored: ${cause.message}`, { cause })
-  }
 }
 
 function actionOf({ id, error, action = 'retry' }: JobFailure): FailureAction {

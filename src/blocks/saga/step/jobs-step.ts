@@ -6,6 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import { countThatFits } from '../../queue/commit-size.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
 import { withoutRepeats } from '../../queue/job-moves.ts'
@@ -20,6 +21,7 @@ import {
   closeFanOut,
   type FanOutId,
   IndexSet,
+  type JobEnd,
   jobIdOf,
   putState,
   readOutcomes,
@@ -27,13 +29,7 @@ import {
   sourceKey,
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
-import {
-  DATA_BYTES_MAX,
-  type JobsRecord,
-  NEVER,
-  type StepEnd,
-  type StepRecord,
-} from '../storage/saga-rows.ts'
+import { DATA_BYTES_MAX, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { compensationOf } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 import { runStep } from './run-step.ts'
@@ -263,7 +259,7 @@ async function conclude(
 
 /**
  * Cancels the step's jobs whose outcomes have not been collected yet. Because collected jobs are skipped, a repeated
- * call continues where the previous one stopped.
+ * call continues where the previous one stopped. Then waits for the handlers that were aborted, now or by a timeout.
  */
 async function cancelJobs(
   scheduler: StepScheduler,
@@ -274,10 +270,9 @@ async function cancelJobs(
 ): Promise<void> {
   const fanOut = fanOutOf(scheduler, jobs)
   const found = await readState(scheduler.context.store, fanOut)
-  if (found === undefined) return
-  const collected = new IndexSet(found.state)
+  const collected = found && new IndexSet(found.state)
   const open = Array.from({ length: jobs.added }, (_, index) => index).filter(
-    (index) => !collected.has(index),
+    (index) => collected?.has(index) === false,
   )
   // Cancel in reverse order, so that waiting jobs are cancelled before running ones. Cancelling a running job first
   // would free its worker to start the next waiting job.
@@ -289,6 +284,7 @@ async function cancelJobs(
         .map((index) => source.cancel(jobs.queue, jobIdOf(fanOut, index), reason)),
     )
   }
+  await awaitAbortedHandlers(scheduler.context, jobs.queue, jobIdOf(fanOut, ''), signal)
 }
 
 /**
@@ -303,11 +299,11 @@ async function resultsOf(
   if (jobs?.outcomes === undefined) return stored as unknown[]
   const ends =
     jobs.outcomes === 'journal'
-      ? (stored as readonly StepEnd[])
+      ? (stored as readonly JobEnd[])
       : await withStore(scheduler, () =>
           readOutcomes(scheduler.context.store, fanOutOf(scheduler, jobs), jobs.count),
         )
-  return ends.map((end): unknown => {
+  const results = ends.map((end): unknown => {
     if (!('failed' in end)) return jobs.allSettled ? { status: 'fulfilled', value: end.result } : end.result
     const { code, message, details } = end.failed
     return {
@@ -319,4 +315,13 @@ async function resultsOf(
       ),
     }
   })
+  // A job that was confirmed without a result is done, and many have none. So only reading a lost result fails.
+  for (const [index, { lost }] of ends.entries()) {
+    if (lost === undefined) continue
+    const get = (): never => refuseArgument(lost, 'commit it with tx.confirm(job, { result })')
+    Object.defineProperty(jobs.allSettled ? results[index] : results, jobs.allSettled ? 'value' : index, {
+      get,
+    })
+  }
+  return results
 }

@@ -36,14 +36,17 @@ export interface FanOutState {
   readonly isReported?: boolean | undefined
 }
 
+/** The outcome of a job. `lost` says why a job that is done has no known result. */
+export type JobEnd = StepEnd & { readonly lost?: string }
+
 /** The outcome of the job for the input at this index. */
-export type IndexedEnd = readonly [index: number, end: StepEnd]
+export type IndexedEnd = readonly [index: number, end: JobEnd]
 
 const stateKey = ({ saga, id, token }: FanOutId): Uint8Array => rowKey(saga, 'fan', id, `a${token}`)
 const outcomesKey = ({ saga, id, token }: FanOutId, first = ''): Uint8Array =>
   rowKey(saga, 'fan', id, `b${token}\0${first}`)
 
-export const jobIdOf = ({ token }: FanOutId, index: number): string => `saga-${token}-${index}`
+export const jobIdOf = ({ token }: FanOutId, index: number | ''): string => `saga-${token}-${index}`
 
 /**
  * Each job that `steps.jobs` adds carries a callback string, which identifies the step that gets its outcome. Returns
@@ -96,13 +99,9 @@ export async function readState(
 }
 
 /** Returns the outcomes of all jobs, in the order of their inputs. */
-export async function readOutcomes(
-  store: KeyValueStore,
-  fanOut: FanOutId,
-  count: number,
-): Promise<StepEnd[]> {
+export async function readOutcomes(store: KeyValueStore, fanOut: FanOutId, count: number): Promise<JobEnd[]> {
   const what = `the job results of ${fanOut.saga}/${fanOut.id}`
-  const all: StepEnd[] = []
+  const all: JobEnd[] = []
   let found = 0
   for await (const row of store.range(prefixRange(outcomesKey(fanOut)))) {
     const { ends } = readRecord<{ readonly ends: readonly IndexedEnd[] }>(row, what, ({ ends }) =>

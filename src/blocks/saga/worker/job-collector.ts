@@ -12,6 +12,7 @@ import {
   type FanOutState,
   type IndexedEnd,
   IndexSet,
+  type JobEnd,
   jobIdOf,
   parseCallback,
   putOutcomes,
@@ -20,7 +21,7 @@ import {
   sourceKey,
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
-import { NEVER, type StepEnd } from '../storage/saga-rows.ts'
+import { NEVER } from '../storage/saga-rows.ts'
 import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
@@ -185,7 +186,7 @@ export class JobCollector {
     for (const [job, why] of lost)
       logOf(this.#context).warn(
         { event: 'result-lost', where, step: next.step, job },
-        `${where}: the job ${job} is done, but the step ${next.step} gets undefined as its result: ${why}`,
+        `${where}: the job ${job} is done, but the step ${next.step} cannot read its result: ${why}`,
       )
     if (!mustReport) return true
     const message = { name: endMessage(next.step), data: fanOut.token }
@@ -231,24 +232,9 @@ function withOutcomes(
     if (!(index < state.count) || collected.has(index)) continue
     collected.add(index)
     const job = jobIdOf(fanOut, index)
-    const { result, error, details, ended } = outcome
-    if (outcome.lost !== undefined) lost.push([job, outcome.lost])
-    let end: StepEnd = { result }
-    if (error !== undefined) {
-      const how = {
-        failed: `failed permanently: ${error}`,
-        cancelled: `was cancelled: ${error}`,
-        expired: 'expired before its first attempt',
-      }[ended ?? 'failed']
-      end = {
-        failed: {
-          message: `the job ${job} of ${queue}, for the input at index ${index}, ${how}`,
-          code: `job-${ended ?? 'failed'}`,
-          details,
-        },
-      }
-      if (!state.allSettled) failed ??= end.failed
-    }
+    const end = endOf(`the job ${job} of ${queue}, for the input at index ${index},`, outcome)
+    if (end.lost !== undefined) lost.push([job, outcome.lost!])
+    if ('failed' in end && !state.allSettled) failed ??= end.failed
     ends.push([index, end])
   }
   return {
@@ -261,4 +247,21 @@ function withOutcomes(
     ends,
     lost,
   }
+}
+
+function endOf(
+  job: string,
+  { result, error, details, ended, lost, isUnstorable }: Callback['outcome'],
+): JobEnd {
+  if (lost !== undefined) {
+    const message = `${job} is done, but its result could not be kept: ${lost}`
+    return isUnstorable ? { failed: { message, code: 'invalid' } } : { lost: message }
+  }
+  if (error === undefined) return { result }
+  const how = {
+    failed: `failed permanently: ${error}`,
+    cancelled: `was cancelled: ${error}`,
+    expired: 'expired before its first attempt',
+  }[ended ?? 'failed']
+  return { failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details } }
 }

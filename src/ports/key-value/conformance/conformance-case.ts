@@ -129,8 +129,8 @@ export async function expectError(
   throw new Error(`expected an error ${expected.code}, found ${show(result)}`)
 }
 
-export async function collect(rows: AsyncIterable<StoredRow>): Promise<StoredRow[]> {
-  const collected: StoredRow[] = []
+export async function collect<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
+  const collected: Row[] = []
   for await (const row of rows) collected.push(row)
   return collected
 }

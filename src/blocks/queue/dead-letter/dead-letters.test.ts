@@ -1,9 +1,10 @@
 import { expect, test, vi } from 'vitest'
-import { Dure } from '../../app/dure.ts'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type DeadLetterOptions, deadLetterOf } from './dead-letters.ts'
+import { Dure } from '../../../app/dure.ts'
+import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../../../runtime/node/node-time.ts'
+import { deadLetterOf } from './dead-letter-rows.ts'
+import type { DeadLetterOptions } from './dead-letters.ts'
 
 const { clock, timer } = nodeTime
 const idOf = (n: number): string => String(n).padStart(4, '0')
@@ -14,7 +15,7 @@ async function withDeadLetters(count: number, dataBytes = 0) {
   const putLetter = (n: number) => {
     const data = Buffer.from(JSON.stringify('x'.repeat(dataBytes)))
     const job = { id: idOf(n), addedAt: 1, begun: 1, priority: 0, data, group: n % 2 ? 'odd' : undefined }
-    return store.commit({ operations: [deadLetterOf('q', job, 2, { name: 'Error', message: 'no' })] })
+    return store.commit({ operations: deadLetterOf('q', job, 2, { name: 'Error', message: 'no' }) })
   }
   for (let n = 0; n < count; n++) await putLetter(n)
   const dure = new Dure(store)
@@ -65,7 +66,9 @@ test('a bulk replay uses few commits, and replays each dead letter once although
   const commits = vi.spyOn(dead.store, 'commit').mockImplementation(async (transaction, options) => {
     const result = await commit(transaction, options)
     commits.mockImplementationOnce(commit)
-    await dead.putLetter(replayed++)
+    const [number] = /\d+$/.exec(Buffer.from(transaction.operations[0]!.key).toString())!
+    await dead.putLetter(Number(number))
+    replayed++
     return result
   })
   expect(await dead.queue.replayDeadLetters()).toBe(300)

@@ -1,0 +1,106 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { awaitRange } from '../core/rows/await-row.ts'
+import { debounceKey } from './debounce.ts'
+import { rowKey, type StoredJob } from './job-rows.ts'
+import { abortedSlotKey, hashOf, putNotice, putTurn } from './keys/group-rows.ts'
+import { attemptName } from './running-jobs.ts'
+
+// A cancellation, a timeout or a shutdown ends an attempt at once, but cannot stop its handler. Until the handler has
+// returned, marks hold back what must not run beside it: the next job of its key or debounce key, and the compensation of
+// its saga. The marks expire after the grace period.
+
+/** How often to check on a mark. No row of the queue changes when its worker dies. */
+export const ABORTED_POLL_MS = 1_000
+/** Allows for the delay with which a store deletes expired rows. */
+const EXPIRY_DELAY_MS = 2_000
+
+/** The value of each mark of an attempt. It is stored as JSON, so the field names are fixed. */
+interface Mark {
+  readonly session: string
+  /** The keys of the rows to delete when the handler has returned. */
+  readonly keys: readonly string[]
+  /** The hash of the job's key, if the job occupies a slot. */
+  readonly hash?: string | undefined
+}
+
+/** Whether other work has to wait for an aborted handler of this job. */
+export const holdsBackOthers = ({ slot, debounce, callback }: StoredJob): boolean =>
+  slot !== undefined || debounce !== undefined || callback !== undefined
+
+/** Returns the operations that mark the handler of a claimed job as still running. */
+export function markAborted(
+  { runtime }: BlockContext,
+  queue: string,
+  job: StoredJob & { readonly session: string },
+  graceMs: number,
+): Operation[] {
+  if (!holdsBackOthers(job) || graceMs === 0) return []
+  const { id, version, group, slot, debounce, session, priority } = job
+  const ttlMs = Math.min(Math.max(Math.ceil(graceMs), limits.ttlMsMin), limits.ttlMsMax)
+  const hash = slot === undefined ? undefined : hashOf(group!)
+  const marks = [rowKey(queue, 'aborted', attemptName(id, version))]
+  const turns: Operation[] = []
+  if (debounce !== undefined) marks.push(debounceKey(queue, debounce.key, 'aborted'))
+  if (hash !== undefined) {
+    marks.push(abortedSlotKey(queue, hash, slot!, version))
+    // Workers of 0.3 count the slot, but do not poll for its end.
+    const dueAt = Math.ceil(runtime.clock.wallMs()) + ttlMs + EXPIRY_DELAY_MS
+    turns.push(putTurn(queue, { id: hash, priority, dueAt }, true))
+  }
+  const keys = [...marks, ...turns.map(({ key }) => key)].map((key) => text(key))
+  const value = utf8(JSON.stringify({ session, keys, hash } satisfies Mark))
+  return [...marks.map((key): Operation => ({ kind: 'put', key, value, ttlMs })), ...turns]
+}
+
+/** Deletes the marks of an attempt, if it has any, and lets its key continue. */
+export async function unmarkAborted(
+  { store }: BlockContext,
+  queue: string,
+  { id, token }: { readonly id: string; readonly token: number },
+  call?: CallOptions,
+): Promise<void> {
+  const key = rowKey(queue, 'aborted', attemptName(id, token))
+  const { value, version } = await store.get(key, call)
+  if (value === undefined) return
+  const { keys, hash } = JSON.parse(text(value)) as Mark
+  const operations = keys.map((each): Operation => ({ kind: 'delete', key: utf8(each) }))
+  if (hash !== undefined) operations.push(putNotice(queue, hash))
+  await store.commit({ comparisons: [{ key, version }], operations }, call)
+}
+
+/** Whether the worker that a mark names is alive. */
+export async function isMarkValid(
+  { store }: BlockContext,
+  { value }: StoredRow,
+  call?: CallOptions,
+): Promise<boolean> {
+  return (await store.get(utf8((JSON.parse(text(value)) as Mark).session), call)).exists
+}
+
+/** Waits until no aborted handler is running for any job whose id starts with `idPrefix`. */
+export async function awaitAbortedHandlers(
+  context: BlockContext,
+  queue: string,
+  idPrefix: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const range = prefixRange(rowKey(queue, 'aborted', idPrefix))
+  await awaitRange(
+    context,
+    range,
+    { signal },
+    {
+      async poll(call) {
+        for await (const row of context.store.range(range, call))
+          if (await isMarkValid(context, row, call)) return undefined
+        return true
+      },
+      pollMs: () => ABORTED_POLL_MS,
+      timeoutMessage: () => `handlers of the queue ${queue} are still running`,
+    },
+  )
+}

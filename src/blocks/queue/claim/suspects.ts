@@ -1,0 +1,63 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { type BlockContext, type BlockRuntime, pause, unlessAborted } from '../../core/block-context.ts'
+import { putRunning } from '../job-moves.ts'
+import type { ClaimedJob } from './claim-writer.ts'
+
+// When a process dies, nothing shows which of its jobs was the cause. If they were always retried together, they would all
+// run out of attempts together.
+
+/**
+ * How long a suspect keeps the next one waiting. There is a limit, because it may run for days, or await that very job.
+ * The limit grows with each lost claim, until it outlasts the time that the job needs to crash.
+ */
+const TURN_MS = { first: 60_000, factor: 8, max: 60 * 60_000 } as const
+
+/** One crash is usually a deploy or a lost machine. A job is a suspect after two, or if another would dead-letter it. */
+export const isSuspect = ({ losses = 0, begun }: ClaimedJob, attempts: number): boolean =>
+  begun === attempts ? losses > 0 : begun < attempts && losses > 1
+
+const lastTurns = new WeakMap<BlockRuntime, Promise<unknown>>()
+
+/** Waits until no other suspect of any queue runs in this process, or the signal fires. Disposing ends the turn. */
+export async function awaitTurn(
+  runtime: BlockRuntime,
+  { losses = 0 }: ClaimedJob,
+  signal: AbortSignal,
+): Promise<Disposable> {
+  const previous = lastTurns.get(runtime) ?? Promise.resolve()
+  const own = withResolvers<void>()
+  lastTurns.set(
+    runtime,
+    previous.then(() => own.promise),
+  )
+  // Only the signal rejects, and the caller checks it.
+  await unlessAborted(previous, signal).catch(() => undefined)
+  const ended = new AbortController()
+  const { first, factor, max } = TURN_MS
+  void pause(runtime, Math.min(first * factor ** Math.max(0, losses - 2), max), ended.signal).then(
+    own.resolve,
+  )
+  return { [Symbol.dispose]: () => ended.abort() }
+}
+
+/**
+ * Records that a recovered job is about to run, so that another crash counts against it. Returns the job with its new
+ * fencing token, or undefined if it was cancelled. It is safe to retry after any error.
+ */
+export async function resumeRecovered(
+  { store }: BlockContext,
+  queue: string,
+  job: ClaimedJob,
+): Promise<ClaimedJob | undefined> {
+  const { key, version, session } = job
+  const resumed = { ...job, isRecovering: false }
+  const put = putRunning(queue, { ...resumed, begun: job.begun - 1 }, { session, worker: `r${version}` })
+  const result = await store.commit({ comparisons: [{ key, version }], operations: [put] })
+  if (result.committed) return { ...resumed, version: result.version }
+  // An earlier commit may have been applied without a response.
+  const found = await store.get(key)
+  return found.exists && equalBytes(found.value, put.value)
+    ? { ...resumed, version: found.version }
+    : undefined
+}

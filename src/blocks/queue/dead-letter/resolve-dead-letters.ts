@@ -1,0 +1,180 @@
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type {
+  CallOptions,
+  Comparison,
+  Operation,
+  StoredRow,
+} from '../../../ports/key-value/key-value-store.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { checkOptionNames } from '../../core/check-option-names.ts'
+import { logOf } from '../../core/monitor.ts'
+import { countThatFits } from '../commit-size.ts'
+import { debounceKey, putStarted } from '../debounce.ts'
+import { isOfEarlierJob } from '../handle/find-job.ts'
+import { identityOf, nextMoment } from '../job-id.ts'
+import { enqueue, putLocator, withoutRepeats } from '../job-moves.ts'
+import { rowKey } from '../job-rows.ts'
+import { refuseFilters } from '../refuse-filters.ts'
+import { decodeLetter, displacedId, pagesOf } from './dead-letter-rows.ts'
+
+/** Dead letters are read again in batches of this size, to bound the memory for their data. */
+const LETTERS_PER_READ = 32
+
+type Action = 'replay' | 'discard'
+
+interface Resolution {
+  readonly context: BlockContext
+  readonly queue: string
+  readonly action: Action
+  readonly call: CallOptions | undefined
+}
+
+/** The part of a commit that replays or discards one dead letter. */
+interface Change {
+  readonly row: StoredRow
+  /** The conditions besides the dead letter's own version. */
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+  /** The id of a debounced job that is discarded instead of replayed, because a job with newer data has started. */
+  readonly superseded?: string
+}
+
+/** Replays or discards all dead letters, many per commit, and returns how many. */
+export async function resolveDeadLetters(
+  context: BlockContext,
+  queue: string,
+  action: Action,
+  options: CallOptions = {},
+): Promise<number> {
+  checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
+  refuseFilters(
+    `queue.${action}DeadLetters`,
+    options,
+    `select some with queue.deadLetters(), and call ${action}() on each`,
+  )
+  const call = { signal: options.signal, timeoutMs: options.timeoutMs }
+  const resolution = { context, queue, action, call }
+  const keyed: (Comparison & { readonly addedIn: number; readonly order: string })[] = []
+  let count = 0
+  for await (const page of pagesOf(context, queue, {}, call)) {
+    const unordered: StoredRow[] = []
+    for (const row of page) {
+      const {
+        group,
+        addedIn = 0,
+        addedAt,
+        identity = identityOf({ addedAt, order: 1 }) ?? '',
+      } = decodeLetter(row).metadata
+      if (action === 'discard' || group === undefined) unordered.push(row)
+      // The key is copied, because it may share its buffer with the whole page.
+      else keyed.push({ key: Uint8Array.from(row.key), version: row.version, addedIn, order: identity })
+    }
+    count += await resolveRows(resolution, unordered)
+  }
+  keyed.sort(
+    (left, right) =>
+      left.addedIn - right.addedIn ||
+      compareBytes(utf8(left.order), utf8(right.order)) ||
+      left.version - right.version,
+  )
+  for (let at = 0; at < keyed.length; at += LETTERS_PER_READ)
+    count += await resolveRows(
+      resolution,
+      await readUnchanged(resolution, keyed.slice(at, at + LETTERS_PER_READ)),
+    )
+  return count
+}
+
+/** Replays or discards one dead letter. Returns false if its row has changed since it was read, or it is superseded. */
+export const resolveDeadLetter = async (
+  context: BlockContext,
+  queue: string,
+  row: StoredRow,
+  action: Action,
+  call?: CallOptions,
+): Promise<boolean> => (await resolveRows({ context, queue, action, call }, [row])) === 1
+
+async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): Promise<number> {
+  const { context, queue, call } = resolution
+  const where = `queue ${queue}`
+  const plan = (some: readonly StoredRow[]) => Promise.all(some.map((row) => changeOf(resolution, row)))
+  let count = 0
+  for (let left = await plan(rows); left.length > 0; ) {
+    const batch = left.splice(0, countThatFits(left))
+    const comparisons = batch.flatMap(({ row: { key, version }, comparisons }) => [
+      { key, version },
+      ...comparisons,
+    ])
+    const operations = withoutRepeats(batch.flatMap((change) => change.operations))
+    if (!(await context.store.commit({ comparisons, operations }, call)).committed) {
+      const unresolved = await readUnchanged(
+        resolution,
+        batch.map(({ row }) => row),
+      )
+      left = await plan([...unresolved, ...left.map(({ row }) => row)])
+      continue
+    }
+    for (const { superseded: job } of batch) {
+      if (job === undefined) count++
+      else
+        logOf(context).warn(
+          { event: 'job-superseded', where, job },
+          `${where}: the dead letter ${job} was discarded instead of replayed, because a job with newer data for its debounce key has started since`,
+        )
+    }
+  }
+  return count
+}
+
+/** Reads those of the dead letters that no other caller has replayed or discarded. */
+async function readUnchanged(
+  { context, call }: Resolution,
+  rows: readonly Comparison[],
+): Promise<StoredRow[]> {
+  const found = await getMany(
+    context.store,
+    rows.map(({ key }) => key),
+    call,
+  )
+  return rows.flatMap(({ key, version }, at) =>
+    found[at]!.version === version ? [{ key, version, value: found[at]!.value! }] : [],
+  )
+}
+
+async function changeOf({ context, queue, action, call }: Resolution, row: StoredRow): Promise<Change> {
+  const { store, runtime } = context
+  const { metadata, data } = decodeLetter(row)
+  const { errors = ['', ''], debounce } = metadata
+  let { id } = metadata
+  // Taken before the first read, so that concurrent calls enqueue in the order of the calls.
+  const { atMs, order } = nextMoment(runtime)
+  const comparisons: Comparison[] = []
+  const operations: Operation[] = [{ kind: 'delete', key: row.key }]
+  if (debounce !== undefined) {
+    const key = debounceKey(queue, debounce.key, 'dead')
+    const { value, version } = await store.get(key, call)
+    if (value === undefined || text(value) !== id)
+      return { row, comparisons, operations, ...(action === 'replay' && { superseded: id }) }
+    comparisons.push({ key, version })
+    operations.push({ kind: 'delete', key })
+  }
+  if (action === 'discard') return { row, comparisons, operations }
+  if (debounce !== undefined) operations.push(putStarted(queue, debounce.key, { id, data }))
+  if (metadata.isOnce) {
+    const key = rowKey(queue, 'used', id)
+    const [used, end] = await getMany(store, [key, rowKey(queue, 'end', id)], call)
+    if (isOfEarlierJob(row, used, end)) id = displacedId(id, row)
+    else comparisons.push({ key, version: used!.version })
+  }
+  const kept = { ...metadata, failedAt: undefined, details: undefined, trace: undefined }
+  const job = { ...kept, id, dueAt: atMs, order, addedAt: atMs, begun: 0, isMoved: true, errors, data }
+  operations.push(
+    ...enqueue(queue, debounce ? { ...job, data: new Uint8Array() } : job),
+    putLocator(queue, job),
+  )
+  for (const kind of ['end', 'checkpoint'] as const)
+    operations.push({ kind: 'delete', key: rowKey(queue, kind, id) })
+  return { row, comparisons, operations }
+}
