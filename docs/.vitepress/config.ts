@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { type DefaultTheme, defineConfig } from 'vitepress'
 import { type Entry, readContents } from './contents.ts'
 import { githubMarkdown } from './github-markdown.ts'
+import { withListings } from './listings.ts'
 import { llmsText } from './llms.ts'
 import { resolveLink, slugify } from './markdown-links.ts'
 import { linkedFiles, pageOf, root } from './source-pages.ts'
@@ -40,7 +41,12 @@ export default defineConfig({
     attrs: { disable: true },
     languageAlias: { edn: 'clojure', service: 'ini' },
     theme: { light: 'github-light-default', dark: 'github-dark-default' },
-    config: githubMarkdown,
+    config(md) {
+      md.core.ruler.after('normalize', 'listings', (state) => {
+        state.src = withListings(state.src)
+      })
+      githubMarkdown(md)
+    },
   },
   transformPageData(page) {
     if (page.relativePath.startsWith('source/')) Object.assign(page.frontmatter, { prev: false, next: false })

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { Plugin } from 'vitepress'
 import { readContents } from './contents.ts'
+import { withListings } from './listings.ts'
 import { root } from './source-pages.ts'
 
 /** The files, by their path on the site. */
@@ -14,7 +15,7 @@ function textFiles(summary: string): Map<string, string> {
     for (const { label, path, description } of entries.flatMap((each) => [each, ...each.children])) {
       if (path === undefined || path.startsWith('../')) continue
       index.push(`- [${label}](${path})${description === undefined ? '' : `: ${description}`}`)
-      pages.set(path, readFileSync(join(root, 'docs', path), 'utf8'))
+      pages.set(path, withListings(readFileSync(join(root, 'docs', path), 'utf8')))
     }
   }
   const full = [...pages].map(([path, text]) => `<!-- ${posix.join('docs', path)} -->\n\n${text}`)

@@ -39,20 +39,12 @@ export function renderEnginesPage(runs: readonly EngineRun[]): string {
     '`read` is the strongest read level, `durability` is where an acknowledged write is stored, and `commit` is what one commit may span.',
     '`changeTracking` keeps secondary indexes correct when a writer does not maintain them. etcd lacks it, and searches for such writes before each index read.',
     '',
-    '## Results',
-    '',
-    'Each row is a case: a small program that throws if the engine behaves differently.',
-    '',
-    ...byGuarantee(runs).flatMap(([guarantee, names]) => [
-      `**${escaped(guarantee)}**`,
-      '',
-      ...table(
-        ['case', ...runs.map(({ engine }) => engine)],
-        names.map((name) => [escaped(name), ...runs.map((run) => mark(run, name))]),
-      ),
-      '',
-    ]),
     ...notes(runs),
+    '## Cases',
+    '',
+    'Each [case](../../src/ports/key-value/conformance/cases.ts) is a small program that throws if the engine behaves differently. The documentation site lists them here.',
+    '',
+    '<!-- listing: conformance-cases -->',
   ]
     .join('\n')
     .trimEnd()}\n`
@@ -77,21 +69,6 @@ function promises(runs: readonly EngineRun[]): string[][] {
   ])
 }
 
-function byGuarantee(runs: readonly EngineRun[]): [guarantee: string, names: string[]][] {
-  const groups = new Map<string, Set<string>>()
-  for (const { results } of runs) {
-    for (const { guarantee, name } of results)
-      groups.set(guarantee, (groups.get(guarantee) ?? new Set()).add(name))
-  }
-  return [...groups].map(([guarantee, names]) => [guarantee, [...names]])
-}
-
-function mark(run: EngineRun, name: string): string {
-  const result = run.results.find((each) => each.name === name)
-  if (result === undefined) return ''
-  return { ok: 'ok', skipped: '–', failed: '**failed**' }[result.verdict]
-}
-
 function notes(runs: readonly EngineRun[]): string[] {
   const lines = runs.flatMap(({ engine, results }) =>
     results
@@ -101,7 +78,7 @@ function notes(runs: readonly EngineRun[]): string[] {
           `- ${engine}, "${escaped(name)}": ${verdict}, ${escaped(reason ?? '')}`,
       ),
   )
-  return lines.length === 0 ? [] : ['## Skipped and failed cases', '', ...lines]
+  return lines.length === 0 ? [] : ['## Skipped and failed cases', '', ...lines, '']
 }
 
 function summary(results: readonly CaseResult[]): string {

@@ -8,6 +8,7 @@ import { type EngineRun, renderEnginesPage } from './engines-page.ts'
 import { embeddedGround } from './grounds/embedded-ground.ts'
 import { etcdGround } from './grounds/etcd-ground.ts'
 import type { Ground } from './grounds/ground.ts'
+import { postgresGround } from './grounds/postgres-ground.ts'
 import { referenceGround } from './grounds/reference-ground.ts'
 import { remoteGround } from './grounds/remote-ground.ts'
 import { simulatedGround } from './grounds/simulated-ground.ts'
@@ -20,6 +21,7 @@ const grounds: Readonly<Record<string, () => Promise<Ground>>> = {
   simulated: simulatedGround,
   embedded: embeddedGround,
   remote: remoteGround,
+  postgres: postgresGround,
   ...(etcdProgram !== undefined && { etcd: () => etcdGround(etcdProgram) }),
 }
 

@@ -238,6 +238,7 @@ export const programs: readonly string[] = [
   'bench/main.ts',
   'bench/storage/spike.ts',
   'test/conformance/write-engines-page.ts',
+  'test/pages/print-listing.ts',
   'test/mutants/run.ts',
   'test/promises/data/write-blocks-data.ts',
   'test/promises/data/write-data.ts',

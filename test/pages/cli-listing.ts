@@ -3,15 +3,8 @@ import type { CommandContext } from '../../src/cli/command-context.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { usage as nodeUsage } from '../../src/server/process/node-arguments.ts'
 
-const INTRODUCTION = `# Command-line reference
-
-<!-- Generated from the program's help. Regenerate it with: npm test -- test/pages/cli-page -u -->
-
-Run \`npx dure\` in a project that has installed Dure, or in a clone. \`dure COMMAND --help\` prints the same information as this page. Data goes to
-stdout, and messages go to stderr. [Error codes](errors.md) gives the exit code of each error.`
-
-/** docs/reference/cli.md: every command, with its examples and options. */
-export async function renderCliPage(): Promise<string> {
+/** Every command, with its examples and options. */
+export async function listCommands(): Promise<string> {
   const plain = (_tone: unknown, text: string): string => text
   // Describing a command uses nothing else of the context.
   const context = { shell: { stdout: {} }, styles: { stderr: plain } } as unknown as CommandContext
@@ -19,7 +12,6 @@ export async function renderCliPage(): Promise<string> {
   const { before, after } = helpTexts(program)
   const groups = Map.groupBy(subcommands(program), (command) => command.helpGroup().replace(/:$/, ''))
   const parts = [
-    INTRODUCTION,
     examples(before),
     '## Global options',
     optionTable(program),

@@ -1,0 +1,16 @@
+// Long listings are derived from the source when the site is built. A page asks for one with `<!-- listing: NAME -->`.
+import { execFileSync } from 'node:child_process'
+import { root } from './source-pages.ts'
+
+const listings = new Map<string, string>()
+
+function listingOf(name: string): string {
+  // The site may be built by Node 20, which cannot load the sources. bin/run.js finds a Node that can.
+  const args = ['bin/run.js', 'test/pages/print-listing.ts', name]
+  const listing = listings.get(name) ?? execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
+  listings.set(name, listing)
+  return listing
+}
+
+export const withListings = (markdown: string): string =>
+  markdown.replace(/^<!-- listing: (\S+) -->$/gm, (_marker, name: string) => listingOf(name))
