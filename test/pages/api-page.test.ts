@@ -35,6 +35,7 @@ const guides = await Promise.all(
     'docs/learn/placement.md',
     'docs/learn/time.md',
     'docs/learn/crdt.md',
+    'docs/learn/overload.md',
     'docs/guides/sagas.md',
     'docs/guides/reservations.md',
     'docs/guides/services.md',

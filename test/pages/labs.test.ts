@@ -43,7 +43,7 @@ test('an unknown command, subcommand or flag is detected', () => {
   expect(lines.flatMap(unknownWords)).toEqual(['split', 'make', '--stale'])
 })
 
-describe.for(pages)('%s', (path) => {
+describe.for([...pages, 'docs/start/getting-started.md'])('%s', (path) => {
   test('has a Korean version with the same commands, output, sections and tables', async () => {
     const english = await readPage(path)
     const korean = await readPage(path.replace(/\.md$/, '.ko.md'))
@@ -52,13 +52,20 @@ describe.for(pages)('%s', (path) => {
     expect(commandsOf(korean).toSorted()).toEqual(commandsOf(english).toSorted())
     expect(shape(korean)).toEqual(shape(english))
   })
+})
 
+describe.for(pages)('%s', (path) => {
   test('uses only commands, flags and programs that exist', async () => {
     const page = await readPage(path)
     expect(commandsOf(page).flatMap(unknownWords)).toEqual([])
     const scripts = [...page.matchAll(/^node bin\/run\.js (\S+)/gm)].map(([, script]) => script!)
     expect(scripts.filter((script) => !existsSync(join(root, script)))).toEqual([])
   })
+})
+
+test('every row of the concept map has a command or an example', async () => {
+  const rows = (await readPage('docs/learn/concepts.md')).match(/^\|.*/gm)!
+  expect(rows.filter((row) => row.endsWith('| | |'))).toEqual([])
 })
 
 test('the read repair program prints what its lab shows', { timeout: 60_000 }, async () => {

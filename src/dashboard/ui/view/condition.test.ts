@@ -176,7 +176,7 @@ describe('partitions without a leader', () => {
   test('are counted, and the page does not say that all reads and writes are served', () => {
     expect([en, ko].map((words) => told(3_000, many, words).meaning)).toEqual([
       '44 partitions have no leader (1, 3, 5, 7, 9, …): their keys cannot be read or written. The other 3 nodes serve the remaining keys. Node 3 leads in term 2.',
-      '파티션 44개(1, 3, 5, 7, 9번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다. 그 밖의 키는 나머지 노드 3개가 처리합니다. 3번 노드가 리더입니다(텀 2).',
+      '파티션 44개(1, 3, 5, 7, 9번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다. 그 밖의 키는 나머지 노드 3개가 처리합니다. 3번 노드가 리더입니다(임기 2).',
     ])
     expect(told(3_000, [4, 7]).meaning).toMatch(/^Partitions 4 and 7 have no leader/)
     expect(told(3_000, []).meaning).toBe('The other 3 serve reads and writes. Node 3 leads in term 2.')

@@ -95,7 +95,7 @@ export const tourMessages: Readonly<Record<Language, TourMessages>> = {
           `노드 ${nodes}개가 같은 데이터를 가지고 있고, 그중 ${leader}번 노드가 리더입니다. 리더를 멈추고 나머지 노드가 어떻게 하는지 보세요.`,
         button: '리더 멈추기',
         done: ({ leader, term, before }) =>
-          `과반수가 ${leader}번 노드를 리더로 뽑았습니다(텀 ${term}). 쓰기는 잠시 기다렸을 뿐 하나도 사라지지 않았습니다. ‘다음’을 누르면 ${before}번 노드가 다시 시작합니다.`,
+          `과반수가 ${leader}번 노드를 리더로 뽑았습니다(임기 ${term}). 쓰기는 잠시 기다렸을 뿐 하나도 사라지지 않았습니다. ‘다음’을 누르면 ${before}번 노드가 다시 시작합니다.`,
       },
       {
         title: '쓰기',

@@ -13,7 +13,7 @@ export const narrateRaft: Narration<SentByRaft> = {
             )
           : words(
               `WHO asked WHOM for their votes in term ${message.term}.`,
-              `WHO가 WHOM에게 텀 ${message.term}의 표를 요청했습니다.`,
+              `WHO가 WHOM에게 임기 ${message.term}의 표를 요청했습니다.`,
             )
       case 'vote-response':
         if (message.preVote) {
