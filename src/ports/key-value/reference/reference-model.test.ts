@@ -79,3 +79,14 @@ test('values expire in deadline order, each in a separate commit', async () => {
     ['late', 7],
   ])
 })
+
+test('an idempotency key is forgotten after an hour', async () => {
+  const clock = new ManualClock()
+  const store = new ReferenceStore(new ReferenceModel(clock))
+  const put = () => store.put(utf8('a'), one, { idempotencyKey: 'key' })
+  const first = await put()
+  await clock.advance(3_599_000)
+  expect(await put()).toEqual(first)
+  await clock.advance(1_000)
+  expect(await put()).not.toEqual(first)
+})

@@ -26,6 +26,9 @@ import { ManualClock, type ModelClock } from './manual-clock.ts'
 import { copyOf, sameRequest } from './same-request.ts'
 import { firstIndex, SortedList } from './sorted-list.ts'
 
+/** How long a commit's idempotency key is remembered, as in the real engines. */
+const ANSWER_KEEP_MS = 3_600_000
+
 /** A row with its expiry time or lease, if it has one. */
 interface Row extends StoredRow {
   readonly dueMs?: number
@@ -65,7 +68,7 @@ export class ReferenceModel {
   readonly #leases = new Map<string, ModelLease>()
   readonly #answers = new Map<
     string,
-    { readonly transaction: Transaction; readonly result: CommitResult }[]
+    { readonly transaction: Transaction; readonly result: CommitResult; readonly atMs: number }[]
   >()
   /** The last number assigned in each sequence. Entries are never decreased or removed. */
   readonly #lastNumbers = new Map<string, number>()
@@ -107,7 +110,10 @@ export class ReferenceModel {
     this.#expireDue()
     const { idempotencyKey } = transaction
     if (idempotencyKey === undefined) return this.#apply(transaction)
-    const answers = this.#answers.get(idempotencyKey) ?? []
+    const atMs = this.clock.nowMs()
+    const answers = (this.#answers.get(idempotencyKey) ?? []).filter(
+      (answer) => atMs < answer.atMs + ANSWER_KEEP_MS,
+    )
     const answered = answers.find((answer) => sameRequest(answer.transaction, transaction))
     if (answered !== undefined) return answered.result
     if (answers.some(({ result }) => result.committed)) {
@@ -117,7 +123,7 @@ export class ReferenceModel {
       )
     }
     const result = this.#apply(transaction)
-    this.#answers.set(idempotencyKey, [...answers, { transaction: copyOf(transaction), result }])
+    this.#answers.set(idempotencyKey, [...answers, { transaction: copyOf(transaction), result, atMs }])
     return result
   }
 
