@@ -1,0 +1,20 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { postgres } from '../../src/entries/postgres.ts'
+import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
+import { realEnvironment } from '../model/harness/real-environment.ts'
+import { runSeed } from '../model/run-seed.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const seeds = testSeeds(process.env.DURE_SEED, [2, 5, 8, 9], 0)
+
+describe.runIf(requirePostgres())('the model-based test on PostgreSQL', { timeout: 240_000 }, () => {
+  const server = new PostgresServer()
+  beforeAll(() => server.start(), 60_000)
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  test.concurrent.for(seeds)('the guarantees hold with seed %i', async (seed) => {
+    const open = () => postgres({ url: server.url, schema: `seed_${seed}` }).open()
+    const failure = await runSeed(seed, { createEnvironment: () => realEnvironment(open), shrinkRuns: 0 })
+    if (failure !== undefined) expect.fail(failure.report)
+  })
+})

@@ -1,0 +1,52 @@
+import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
+import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
+import { TestProcess } from '../../../src/proof/application/test-process.ts'
+import { TestWorld } from '../../../src/proof/application/test-world.ts'
+import { HOUR_MS } from './draw.ts'
+import { Violation } from './feature.ts'
+
+/** Event-loop iterations of one scenario. Most need a few thousand, however many days they skip. */
+const ITERATIONS_MAX = 20_000
+
+export interface Connection {
+  readonly store: KeyValueStore
+  readonly runtime: BlockRuntime
+  /** Afterwards no timer of the runtime fires, and no call to the store returns. */
+  kill(): void
+}
+
+/** A store and a clock. */
+export interface Environment extends AsyncDisposable {
+  /** On real time, durations are shortened, and the guarantees that need exact times are not checked. */
+  readonly isVirtual: boolean
+  connect(name: string, onRequest: () => void): Promise<Connection>
+  advance(durationMs: number): Promise<void>
+  /** Lets time pass until a call has returned. */
+  complete<Result>(call: Promise<Result>): Promise<Result>
+}
+
+/** The store and the clock of `testDure`, for any number of processes. */
+export function virtualEnvironment(): Environment {
+  const world = new TestWorld({ realWaitMs: 0 })
+  let iterations = 0
+  const run = (durationMs: number, isDone: () => boolean): Promise<boolean> =>
+    world.runUntil(world.clock.nowMs + durationMs, () => {
+      if (++iterations < ITERATIONS_MAX) return isDone()
+      throw new Violation(
+        'cost follows the work',
+        `the processes are still busy at ${new Date().toISOString()}`,
+      )
+    })
+  return {
+    isVirtual: true,
+    connect: async (name, onRequest) => new TestProcess(world, { name, logger: undefined, onRequest }),
+    advance: async (durationMs) => void (await run(durationMs, () => false)),
+    async complete(call) {
+      let hasReturned = false
+      void Promise.allSettled([call]).then(() => (hasReturned = true))
+      if (await run(HOUR_MS, () => hasReturned)) return call
+      throw new Violation('every call returns', 'the last operation was pending for an hour')
+    },
+    [Symbol.asyncDispose]: async () => world.close(),
+  }
+}

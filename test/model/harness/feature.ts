@@ -1,0 +1,44 @@
+import type fc from 'fast-check'
+import type { Process, World } from './world.ts'
+
+/** A block under test: what to draw, and the application that uses the block and checks its guarantees. */
+export interface Feature<Setup = unknown, Operation = unknown> {
+  readonly setup: fc.Arbitrary<Setup>
+  readonly operation: fc.Arbitrary<Operation>
+  /** The rows, as `part/part = value`, that outlast retention. Their number must not grow with use. */
+  readonly permanentRows: RegExp
+  create(world: World, setup: Setup): Application<Operation>
+}
+
+/** The methods are listed in the order in which a scenario calls them. */
+export interface Application<Operation = unknown> {
+  /** Shortens the waits of a scenario, for an application that is never idle. */
+  readonly waitMsMax?: number
+  /** Starts the workers of a process, also after a crash or a deploy. */
+  start(process: Process): Promise<void>
+  apply(operation: Operation): Promise<unknown>
+  /** Called after each operation, and while time passes. */
+  observe?(hasStoreChanged: boolean): Promise<void>
+  /** Does what work still needs from an operator, and returns the unfinished work. Repeated until there is none. */
+  finish(): Promise<readonly string[]>
+  check(): Promise<void>
+  /** Deletes what Dure keeps until the user deletes it. */
+  cleanUp(): Promise<void>
+}
+
+/** Each guarantee yields a description of every violation in a history. */
+export type Guarantees<History> = Readonly<Record<string, (history: History) => Iterable<string>>>
+
+export class Violation extends Error {
+  readonly guarantee: string
+
+  constructor(guarantee: string, found: string) {
+    super(`Violated: ${guarantee}. Found: ${found}`)
+    this.guarantee = guarantee
+  }
+}
+
+export function verify<History>(guarantees: Guarantees<History>, history: History): void {
+  for (const [guarantee, violations] of Object.entries(guarantees))
+    for (const found of violations(history)) throw new Violation(guarantee, found)
+}

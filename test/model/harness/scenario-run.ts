@@ -1,0 +1,169 @@
+import { inspect } from 'node:util'
+import { text, utf8 } from '../../../src/foundation/bytes.ts'
+import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { DAY_MS, HOUR_MS } from './draw.ts'
+import type { Environment } from './environment.ts'
+import { type Application, type Feature, Violation } from './feature.ts'
+import type { Disturbance, Scenario } from './scenario.ts'
+import { type Process, type Release, World } from './world.ts'
+
+const OBSERVE_EVERY_MS = 500
+/** Longer than all the delays and retention periods that a scenario can add up. */
+const LONG_AFTER_MS = 100 * DAY_MS
+const REAL_FINISH_MS_MAX = 150_000
+
+export const show = (value: unknown): string =>
+  inspect(value, { depth: null, breakLength: Infinity, compact: true })
+
+/** Applies the operations of a scenario, lets all work end, and checks the guarantees. */
+export class ScenarioRun {
+  readonly world: World
+  readonly #environment: Environment
+  readonly #features: Readonly<Record<string, Feature>>
+  readonly #applications = new Map<string, Application>()
+  #isStopped = false
+  #cursor: string | undefined
+
+  constructor(environment: Environment, features: Readonly<Record<string, Feature>>) {
+    this.world = new World(environment)
+    this.#environment = environment
+    this.#features = features
+  }
+
+  async run({ workers, setups, operations }: Scenario): Promise<void> {
+    const { world } = this
+    world.observer = (await world.spawn('observer')).dure
+    for (const name of ['producer 0', 'producer 1']) world.producers.push((await world.spawn(name)).dure)
+    for (const [name, feature] of Object.entries(this.#features))
+      this.#applications.set(name, feature.create(world, setups[name]))
+    for (let index = 0; index < workers; index++) await this.#start(index, 'original')
+    for (const operation of operations) {
+      world.log(`> ${show(operation)}`)
+      this.#isStopped = false
+      if ('kind' in operation) await this.#disturb(operation)
+      else await this.#environment.complete(this.#applications.get(operation[0])!.apply(operation[1]))
+      await this.#advance(0)
+    }
+    await this.#finish()
+    await this.#each((application) => application.check())
+    if (this.#environment.isVirtual) await this.#checkRetention()
+  }
+
+  async #disturb(disturbance: Disturbance): Promise<void> {
+    const { world } = this
+    const index = 'worker' in disturbance ? disturbance.worker % world.workers.length : 0
+    const worker = world.workers[index]!
+    switch (disturbance.kind) {
+      case 'wait':
+        return this.#wait(disturbance.durationMs)
+      case 'skew':
+        return world.skew(disturbance.process, disturbance.offsetMs)
+      case 'crash':
+        if (disturbance.afterRequests === 0) world.crash(worker)
+        else worker.requestsUntilCrash = disturbance.afterRequests
+        return
+      case 'deploy':
+        await this.#stop(worker, disturbance.timeoutMs)
+        return this.#start(index, disturbance.release)
+      case 'stop all workers':
+        for (const each of world.workers) await this.#stop(each, 1_000)
+        this.#isStopped = true
+        await this.#wait(disturbance.durationMs)
+        // The next operation is applied before the workers return.
+        return
+      default:
+        return disturbance satisfies never
+    }
+  }
+
+  async #start(index: number, release: Release): Promise<void> {
+    const process = await this.world.spawn(`worker ${index}`, release)
+    this.world.workers[index] = process
+    for (const application of this.#applications.values())
+      await this.#callIn(process, () => application.start(process))
+    if (process.state === 'starting') process.state = 'up'
+  }
+
+  async #stop(process: Process, timeoutMs: number): Promise<void> {
+    await this.#callIn(process, () => {
+      process.state = 'closing'
+      return process.dure.close({ timeoutMs })
+    })
+    this.world.exit(process)
+  }
+
+  /** Waits for a call, or until a handler crashes the process that makes it. */
+  async #callIn(process: Process, call: () => Promise<void>): Promise<void> {
+    if (process.state === 'gone') return
+    const exited = new Promise<void>((resolve) => process.onExit.add(resolve))
+    await this.#environment.complete(Promise.race([call(), exited]))
+  }
+
+  async #wait(durationMs: number): Promise<void> {
+    const startMs = Date.now()
+    for (const stepMs of this.#stepsOf(this.world.shortened(durationMs))) {
+      const limitsMs = [...this.#applications.values()].map(({ waitMsMax = Infinity }) => waitMsMax)
+      const leftMs = startMs + Math.min(...limitsMs) - Date.now()
+      if (leftMs <= 0) return
+      await this.#advance(Math.min(stepMs, leftMs))
+    }
+  }
+
+  /** Divides a duration into the intervals between observations. They grow, so that skipping days is cheap. */
+  *#stepsOf(durationMs: number): Generator<number> {
+    for (let passedMs = 0; passedMs < durationMs; ) {
+      const isEarly = passedMs < 30_000 || !this.#environment.isVirtual
+      const stepMs = Math.min(durationMs - passedMs, isEarly ? OBSERVE_EVERY_MS : passedMs)
+      passedMs += stepMs
+      yield stepMs
+    }
+  }
+
+  async #advance(durationMs: number): Promise<void> {
+    for (const [index, { state, release }] of this.world.workers.entries())
+      if (state === 'gone' && !this.#isStopped) await this.#start(index, release)
+    await this.#environment.advance(durationMs)
+    const before = this.#cursor
+    this.#cursor = await this.world.observer.cursor()
+    for (const application of this.#applications.values())
+      await application.observe?.(this.#cursor !== before || !this.#environment.isVirtual)
+  }
+
+  async #finish(): Promise<void> {
+    const { world } = this
+    this.#isStopped = false
+    const release = world.finalRelease
+    world.log(`> the faults end, and all workers get the ${release} release`)
+    for (const [worker, process] of world.workers.entries()) {
+      process.requestsUntilCrash = Infinity
+      if (process.release !== release)
+        await this.#disturb({ kind: 'deploy', worker, release, timeoutMs: 5_000 })
+    }
+    let unfinished: string[] = []
+    for (const stepMs of this.#stepsOf(this.#environment.isVirtual ? LONG_AFTER_MS : REAL_FINISH_MS_MAX)) {
+      await this.#advance(stepMs)
+      unfinished = (await this.#each((application) => application.finish())).flat()
+      // A handler that was abandoned may still have its effect.
+      if (unfinished.length === 0) return this.#advance(this.#environment.isVirtual ? HOUR_MS : 1_500)
+    }
+    throw new Violation(
+      'all accepted work ends, and every result() settles',
+      `unfinished: ${unfinished.join(', ')}`,
+    )
+  }
+
+  async #checkRetention(): Promise<void> {
+    await this.#each((application) => application.cleanUp())
+    await this.#advance(LONG_AFTER_MS)
+    const permanent = [/^\+session\//, ...Object.values(this.#features).map((each) => each.permanentRows)]
+    for await (const { key, value } of this.world.observer.store.range(prefixRange(utf8('+')))) {
+      const row = `${text(key).replaceAll('\0', '/')} = ${text(value).trim()}`
+      if (!permanent.some((pattern) => pattern.test(row)))
+        throw new Violation('after retention, no row remains', show(row))
+    }
+  }
+
+  #each<Result>(call: (application: Application) => Promise<Result>): Promise<Result[]> {
+    return this.#environment.complete(Promise.all([...this.#applications.values()].map(call)))
+  }
+}

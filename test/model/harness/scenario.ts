@@ -1,0 +1,49 @@
+import fc from 'fast-check'
+import { DAY_MS, type Drawn, HOUR_MS, record, variant } from './draw.ts'
+import type { Feature } from './feature.ts'
+import type { Release } from './world.ts'
+
+const worker = fc.nat(2)
+
+/** What can happen to any application. */
+const disturbance = fc.oneof(
+  variant(10, 'wait', { durationMs: fc.constantFrom(150, 1_000, 4_000, 25_000) }),
+  variant(3, 'wait', { durationMs: fc.constantFrom(2 * HOUR_MS, 1.5 * DAY_MS, 8 * DAY_MS) }),
+  variant(2, 'crash', { worker, afterRequests: fc.oneof(fc.constant(0), fc.nat(60)) }),
+  variant(1, 'stop all workers', { durationMs: fc.constantFrom(5_000, 150_000, 2 * DAY_MS) }),
+  variant(1, 'skew', {
+    process: fc.constantFrom('producer 0', 'producer 1', 'worker 0', 'worker 1'),
+    offsetMs: fc.constantFrom(3_000, -3_000),
+  }),
+  variant(3, 'deploy', {
+    worker,
+    release: fc.constantFrom<Release>('original', 'changed', 'faulty'),
+    timeoutMs: fc.constantFrom(5_000, 100),
+  }),
+)
+
+export type Disturbance = Drawn<typeof disturbance>
+
+export interface Scenario {
+  readonly workers: number
+  /** By the name of the feature. */
+  readonly setups: Readonly<Record<string, unknown>>
+  readonly operations: readonly (Disturbance | readonly [feature: string, operation: unknown])[]
+}
+
+/** Draws a scenario in which these features share the processes and the store. */
+export function scenarios(features: Readonly<Record<string, Feature>>): fc.Arbitrary<Scenario> {
+  const entries = Object.entries(features)
+  const operations = entries.map(([name, { operation }]) => ({
+    weight: 3,
+    arbitrary: fc.tuple(fc.constant(name), operation),
+  }))
+  return record<Scenario>({
+    operations: fc.array(fc.oneof({ weight: 2, arbitrary: disturbance }, ...operations), {
+      maxLength: 40,
+      size: 'max',
+    }),
+    workers: fc.integer({ min: 1, max: 3 }),
+    setups: record(Object.fromEntries(entries.map(([name, { setup }]) => [name, setup]))),
+  })
+}

@@ -1,0 +1,112 @@
+import { Dure } from '../../../src/app/dure.ts'
+import type { Connection, Environment } from './environment.ts'
+
+const REAL_DURATION_MS_MAX = 1_300
+
+/** The code that a worker runs. Each application decides how `changed` and `faulty` differ from `original`. */
+export type Release = 'original' | 'changed' | 'faulty'
+
+export interface Process {
+  readonly name: string
+  readonly release: Release
+  readonly dure: Dure
+  readonly connection: Connection
+  state: 'starting' | 'up' | 'closing' | 'gone'
+  requestsUntilCrash: number
+  /** Called when the process has exited or crashed. */
+  readonly onExit: Set<() => void>
+}
+
+/** The processes of one scenario, and the faults that have happened to them. */
+export class World {
+  readonly environment: Environment
+  readonly workers: Process[] = []
+  /** They never crash, so the outcome of each operation is known. */
+  readonly producers: Dure[] = []
+  /** A client whose clock is always right. */
+  observer!: Dure
+  /** `by` names the handler that crashed its process. */
+  readonly crashes: { readonly atMs: number; readonly by: string | undefined }[] = []
+  /** From the exit of each worker to the start of its replacement. */
+  readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
+  readonly releases = new Set<Release>()
+  readonly trace: string[] = []
+  readonly #offsetsMs = new Map<string, number>()
+  readonly #allOffsetsMs = [0]
+  readonly #startMs = Date.now()
+
+  constructor(environment: Environment) {
+    this.environment = environment
+  }
+
+  /** The largest difference between two clocks so far. */
+  get skewMs(): number {
+    return Math.max(...this.#allOffsetsMs) - Math.min(...this.#allOffsetsMs)
+  }
+
+  /** The release that all workers get in the end: a change is rolled out, and a faulty release is rolled back. */
+  get finalRelease(): Release {
+    return this.releases.has('changed') ? 'changed' : 'original'
+  }
+
+  /** Adds a line to the trace. Returns its number, which also orders the events of one millisecond. */
+  log(line: string): number {
+    return this.trace.push(`${this.timeOf(Date.now()).padStart(12)}  ${line}`)
+  }
+
+  /** Formats a time as seconds since the start. */
+  timeOf(atMs: number): string {
+    return ((atMs - this.#startMs) / 1_000).toFixed(3)
+  }
+
+  /** Limits a drawn duration to what a test on real time can wait for. */
+  shortened(durationMs: number): number {
+    return this.environment.isVirtual ? durationMs : Math.min(durationMs, REAL_DURATION_MS_MAX)
+  }
+
+  skew(name: string, offsetMs: number): void {
+    this.#offsetsMs.set(name, offsetMs)
+    this.#allOffsetsMs.push(offsetMs)
+  }
+
+  async spawn(name: string, release: Release = 'original'): Promise<Process> {
+    const connection = await this.environment.connect(name, () => {
+      if (process.state === 'up' && --process.requestsUntilCrash === 0) this.crash(process)
+    })
+    const { store, runtime } = connection
+    const clock = {
+      wallMs: () => runtime.clock.wallMs() + (this.#offsetsMs.get(name) ?? 0),
+      monotonicMs: () => runtime.clock.monotonicMs(),
+    }
+    const log = (_fields: unknown, message: string): void => void this.log(`${name} logs: ${message}`)
+    const dure = new Dure(store, { ...runtime, clock }, { logger: { warn: log, error: log } })
+    const process: Process = {
+      name,
+      release,
+      dure,
+      connection,
+      state: 'starting',
+      requestsUntilCrash: Number.POSITIVE_INFINITY,
+      onExit: new Set(),
+    }
+    for (const downtime of this.downtimes)
+      if (downtime.name === name) downtime.toMs = Math.min(downtime.toMs, Date.now())
+    this.releases.add(release)
+    return process
+  }
+
+  crash(process: Process, by?: string): void {
+    if (process.state === 'gone') return
+    this.log(`${process.name} crashes`)
+    this.crashes.push({ atMs: Date.now(), by })
+    this.exit(process)
+  }
+
+  exit(process: Process): void {
+    if (process.state === 'gone') return
+    process.state = 'gone'
+    this.downtimes.push({ name: process.name, fromMs: Date.now(), toMs: Infinity })
+    for (const listener of process.onExit) listener()
+    process.connection.kill()
+  }
+}

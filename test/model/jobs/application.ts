@@ -1,0 +1,263 @@
+import type { Dure } from '../../../src/app/dure.ts'
+import { hasEnded } from '../../../src/blocks/queue/handle/job-state.ts'
+import type { Job as ClaimedJob } from '../../../src/blocks/queue/job-handler.ts'
+import type { JobOptions } from '../../../src/blocks/queue/new-jobs.ts'
+import type { AddedJob, Queue } from '../../../src/blocks/queue/queue.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { pick } from '../harness/draw.ts'
+import { type Application, type Feature, Violation, verify } from '../harness/feature.ts'
+import { follow, isPending, readEffects } from '../harness/handler.ts'
+import type { Process, World } from '../harness/world.ts'
+import { type Operation, operation, type Setup, setup } from './generator.ts'
+import { guarantees, timedGuarantees } from './guarantees.ts'
+import { handleJob } from './handle-job.ts'
+import { type History, type Job, type Observation, resultOf } from './history.ts'
+
+type Add = Extract<Operation, { kind: 'add' }> & Setup['usual']
+
+export const jobs: Feature<Setup, Operation> = {
+  setup,
+  operation,
+  permanentRows: /^\+queue\/jobs\/(limits|gate)\b/,
+  create: (world, drawn) => new JobsApplication(world, drawn),
+}
+
+/** Uses one queue, and records its history. The changed release raises `perKey.concurrency`. */
+class JobsApplication implements Application<Operation> {
+  readonly #world: World
+  readonly #history: History
+  readonly #queue: Queue<number, string>
+  #open: Observation['open'] = new Map()
+  #isPaused = false
+  #keyLimit = Infinity
+
+  constructor(world: World, setup: Setup) {
+    this.#world = world
+    this.#history = {
+      world,
+      setup,
+      jobs: [],
+      calls: [],
+      observations: [],
+      listings: [],
+      limitRaised: Infinity,
+      deadLetters: [],
+      effects: new Map(),
+    }
+    this.#queue = this.#queueOf(world.observer)
+  }
+
+  async start(process: Process): Promise<void> {
+    const history = this.#history
+    const { work, batch } = history.setup
+    const perKey = { ...history.setup.perKey }
+    if (process.release === 'changed' && perKey.concurrency !== undefined) {
+      perKey.concurrency++
+      history.limitRaised = Math.min(history.limitRaised, this.#world.log('perKey.concurrency is raised'))
+    }
+    this.#keyLimit = perKey.concurrency ?? Infinity
+    const queue = this.#queueOf(process.dure, perKey)
+    if (batch === undefined) await queue.work((job) => this.#handle(process, [job])[0]!, work)
+    else
+      await queue.workMany((all) => Promise.allSettled(this.#handle(process, all)), {
+        ...work,
+        size: 3,
+        ...batch,
+      })
+  }
+
+  async apply(operation: Operation): Promise<unknown> {
+    const { jobs, deadLetters } = this.#history
+    switch (operation.kind) {
+      case 'add':
+        return this.#add({ ...operation, ...(operation.own ?? this.#history.setup.usual) })
+      case 'cancel': {
+        const running = jobs.filter((job) => this.#open.get(job)?.state === 'running')
+        const job = this.#target(
+          operation.prefersRunning && running.length > 0 ? running : jobs,
+          operation.job,
+        )
+        if (job !== undefined && (await this.#queue.get(job.id!).cancel()))
+          job.cancelled = this.#world.log(`${job.name} is cancelled`)
+        return
+      }
+      case 'retry': {
+        const job = this.#target([...deadLetters, ...this.#open.keys()], operation.job)
+        if (job === undefined) return
+        const retry = () => this.#queue.get(job.id!).retry()
+        if (deadLetters.includes(job)) return this.#replay([job], retry)
+        job.dueMs = Math.min(job.dueMs, Date.now())
+        // On real time, the job may have become a dead letter since it was observed.
+        return this.#world.environment.isVirtual && retry()
+      }
+      case 'replay':
+        if (this.#world.environment.isVirtual)
+          return this.#replay(deadLetters, () => this.#queue.replayDeadLetters())
+        for (const job of deadLetters) await this.#replay([job], () => this.#queue.get(job.id!).retry())
+        return
+      case 'pause':
+      case 'resume':
+        this.#isPaused = operation.kind === 'pause'
+        return this.#queue[operation.kind]()
+    }
+  }
+
+  async observe(hasStoreChanged: boolean): Promise<void> {
+    const history = this.#history
+    if (hasStoreChanged) {
+      const listed = await collect(this.#queue.list())
+      history.listings.push({ listed, counts: await this.#queue.count() })
+      const open = listed.filter(({ state }) => !hasEnded(state))
+      this.#open = new Map(open.map((state) => [this.#identify(state), state]))
+      const letters = await collect(this.#queue.deadLetters())
+      history.deadLetters = letters.map((letter) => this.#identify(letter))
+      for (const job of history.deadLetters)
+        job.deadLettered ??= this.#world.log(`${job.name} is a dead letter`)
+    }
+    history.observations.push({
+      atMs: Date.now(),
+      isPaused: this.#isPaused,
+      workers: this.#world.workers.filter(({ state }) => state === 'up'),
+      keyLimit: this.#keyLimit,
+      open: this.#open,
+    })
+  }
+
+  async finish(): Promise<string[]> {
+    if (this.#isPaused) await this.apply({ kind: 'resume' })
+    return this.#history.jobs
+      .filter((job) => this.#open.has(job) || (job.reply !== undefined && isPending(job.reply)))
+      .map(({ name }) => name)
+  }
+
+  async check(): Promise<void> {
+    this.#history.effects = await readEffects(this.#world.observer)
+    verify(guarantees, this.#history)
+    if (this.#world.environment.isVirtual) verify(timedGuarantees, this.#history)
+  }
+
+  async cleanUp(): Promise<void> {
+    await this.#queue.discardDeadLetters()
+  }
+
+  #queueOf(dure: Dure, perKey = this.#history.setup.perKey): Queue<number, string> {
+    return dure.queue('jobs', { ...this.#history.setup.queue, perKey })
+  }
+
+  #handle(process: Process, batch: readonly ClaimedJob<number>[]): Promise<string>[] {
+    const jobs = batch.map((claimed) => this.#identify(claimed))
+    const before = this.#world.trace.length
+    const results = jobs.map((job, at) => handleJob(this.#world, process, job, batch[at]!, resultOf(job)))
+    this.#history.calls.push(jobs.flatMap(({ attempts }) => attempts.filter(({ start }) => start > before)))
+    return results
+  }
+
+  #identify({ id, data }: { readonly id: string; readonly data?: number }): Job {
+    const job = this.#history.jobs.findLast(({ number }) => number === data)
+    if (job === undefined) throw new Violation('a job keeps its data', `${id} has ${data}`)
+    // A dead letter gets another id when its idempotency key is reused.
+    job.id = id
+    return job
+  }
+
+  /** Picks an id, and returns the job that has it now. */
+  #target(jobs: readonly Job[], index: number): Job | undefined {
+    const id = pick(jobs, index)?.id
+    return id === undefined
+      ? undefined
+      : this.#history.jobs.findLast((job) => job.id === id && !job.duplicateOf)
+  }
+
+  async #add(add: Add): Promise<void> {
+    const dure = this.#world.producers[add.producer]!
+    const queue = this.#queueOf(dure)
+    const options = this.#validOptions(add)
+    const { idempotencyKey, debounce, ...shared } = options
+    // Descending, so that the order of the ids is not the order of the jobs.
+    const keyAt = (at: number) => idempotencyKey && `${idempotencyKey}${9 - at}`
+    const jobs = Array.from({ length: add.count }, (_, at) =>
+      this.#record(add, { ...options, idempotencyKey: keyAt(at) }, at),
+    )
+    const numbers = jobs.map(({ number }) => number)
+    if (add.call === 'addMany' && !debounce) {
+      const keyOf = idempotencyKey ? (number: number) => keyAt(numbers.indexOf(number))! : undefined
+      const added = await queue.addMany(numbers, { ...shared, idempotencyKey: keyOf })
+      for (const [at, job] of jobs.entries()) this.#accept(job, added[at]!)
+    } else if (add.call === 'tx' && !debounce && !idempotencyKey) {
+      await dure.transact((tx) => queue.addMany(numbers, { ...shared, tx }))
+    } else for (const job of jobs) this.#accept(job, await queue.add(job.number, job.options))
+  }
+
+  /** Leaves out the combinations that `add` refuses. */
+  #validOptions({ options, debounce }: Add): JobOptions {
+    const { key, priority, delayMs, runAt, ...rest } = options
+    if (debounce) return { key, priority, debounce: { key: 'd', delayMs: 2_000, ...debounce } }
+    if (runAt !== undefined) return { key, priority, ...rest, runAt: Date.now() + Number(runAt) }
+    return { key, priority, ...rest, delayMs: delayMs && this.#world.shortened(delayMs) }
+  }
+
+  #record({ behaviour }: Add, options: JobOptions, at: number): Job {
+    const { jobs, setup } = this.#history
+    const number = jobs.length
+    const job: Job = {
+      name: `job ${number}`,
+      number,
+      // One odd job among ordinary ones shows whether it harms them.
+      behaviour: at === 0 ? behaviour : { ...behaviour, quirk: undefined },
+      options,
+      key: options.key ?? setup.queue.key?.(number),
+      addedMs: Date.now(),
+      dueMs: Number(options.runAt ?? Date.now() + (options.delayMs ?? 0)),
+      rank: (options.runAt ?? options.delayMs ?? options.debounce) === undefined ? number : undefined,
+      attempts: [],
+    }
+    jobs.push(job)
+    return job
+  }
+
+  #accept(job: Job, added: AddedJob<string>): void {
+    const earlier = this.#history.jobs
+      .slice(0, job.number)
+      .findLast(({ id, duplicateOf }) => id === added.id && !duplicateOf)
+    job.id = added.id
+    if (job.options.debounce) {
+      if (earlier) earlier.mergedInto = job
+    } else if (added.isDuplicate) job.duplicateOf = earlier
+    this.#world.log(`${job.name} is ${added.isDuplicate ? 'a duplicate of' : 'added as'} ${added.id}`)
+    job.reply = follow(this.#world, job.name, added.result())
+  }
+
+  async #replay(letters: readonly Job[], replay: () => Promise<unknown>): Promise<void> {
+    const { jobs } = this.#history
+    for (const letter of letters) letter.isReplayed = true
+    // Replaying a debounced job after a newer one has started would bring back old data, so it is discarded.
+    const isSuperseded = ({ options, key, number }: Job): boolean =>
+      options.debounce !== undefined &&
+      jobs.some(
+        (job) =>
+          job.number > number &&
+          job.key === key &&
+          job.options.debounce?.key === options.debounce?.key &&
+          job.attempts.length > 0,
+      )
+    const replays = jobs
+      .filter((job) => letters.includes(job) && !isSuperseded(job))
+      .map((letter, at): Job => {
+        return {
+          name: `${letter.name} replayed`,
+          number: letter.number,
+          id: letter.id,
+          behaviour: { ...letter.behaviour, failures: 0, quirk: undefined },
+          options: { priority: letter.options.priority },
+          key: letter.key,
+          addedMs: Date.now(),
+          dueMs: Date.now(),
+          rank: letter.rank === undefined ? undefined : jobs.length + at,
+          attempts: [],
+        }
+      })
+    jobs.push(...replays)
+    await replay()
+    for (const job of replays) job.reply = follow(this.#world, job.name, this.#queue.get(job.id!).result())
+  }
+}

@@ -1,0 +1,55 @@
+import { type Attempt, DEFAULT_GRACE_MS } from '../harness/handler.ts'
+import type { History, Job, Observation } from './history.ts'
+
+/** The liveness timeout, and the time that the other workers need to notice it. */
+const RECOVERY_MS = 16_000
+/** The circuit breaker opens when this many jobs fail. */
+const BREAKER_JOBS = 5
+
+/** Whether a job was runnable, and every limit had room for it, for the whole time between two observations. */
+export function couldStart(
+  { world, setup, jobs, calls }: History,
+  job: Job,
+  from: Observation,
+  to: Observation,
+): boolean {
+  const state = from.open.get(job)
+  if (state === undefined || !to.open.has(job) || from.isPaused || to.isPaused) return false
+  const { work, perKey } = setup
+  const hasStarted = (each: Job): boolean => each.attempts.some(({ startMs }) => startMs <= to.atMs)
+  const isRunning = ({ startMs, endMs, abortMs }: Attempt): boolean =>
+    startMs <= to.atMs && Math.min(endMs, abortMs + (work.graceMs ?? DEFAULT_GRACE_MS)) >= from.atMs
+  const usesRate = (attempts: readonly Attempt[], perSecond: number | undefined): boolean =>
+    perSecond !== undefined &&
+    attempts.some(({ startMs }) => startMs <= to.atMs && startMs + 1_000 / perSecond > from.atMs)
+
+  const isRetry = hasStarted(job) || state.attempts > 0
+  const dueMs = isRetry ? (state.dueAtMs ?? 0) : job.dueMs + (job.options.debounce?.delayMs ?? 0)
+  if (dueMs > from.atMs || job.attempts.some(isRunning)) return false
+  if (!isRetry && job.dueMs + (job.options.expiresInMs ?? Infinity) <= to.atMs) return false
+  // A debounced job waits for its predecessor.
+  if (
+    job.options.debounce &&
+    jobs.some((other) => other !== job && other.options.debounce && hasStarted(other))
+  )
+    return false
+  const failing = jobs.filter(({ attempts }) =>
+    attempts.some((each) => each.outcome === 'throws' || each.abortMs < Infinity),
+  )
+  if (isRetry && work.outageMs !== 0 && failing.length >= BREAKER_JOBS) return false
+  if (world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + RECOVERY_MS > from.atMs)) return false
+  if (usesRate(calls.flat(), work.perSecond)) return false
+
+  if (job.key !== undefined) {
+    const others = jobs.filter((other) => other !== job && other.key === job.key)
+    const attempts = [job, ...others].flatMap((each) => each.attempts)
+    const limit = Math.min(from.keyLimit, to.keyLimit)
+    if (attempts.filter(isRunning).length >= limit || usesRate(attempts, perKey.perSecond)) return false
+    // Order requires that a job which waits for its retry holds up its key.
+    if (limit === 1 && others.some((other) => from.open.has(other) && hasStarted(other))) return false
+  }
+
+  const load = (worker: unknown): number =>
+    calls.filter((call) => call[0]?.process === worker && call.some(isRunning)).length
+  return from.workers.some((worker) => to.workers.includes(worker) && load(worker) < (work.concurrency ?? 1))
+}

@@ -1,0 +1,109 @@
+import fc from 'fast-check'
+import type { WorkManyOptions } from '../../../src/blocks/queue/batch-collector.ts'
+import type { Debounce } from '../../../src/blocks/queue/debounce.ts'
+import type { WorkOptions } from '../../../src/blocks/queue/job-handler.ts'
+import type { PerKey } from '../../../src/blocks/queue/keys/key-limits.ts'
+import type { AddManyOptions, AddOptions, QueueOptions } from '../../../src/blocks/queue/queue-options.ts'
+import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
+import {
+  anySchema,
+  DAY_MS,
+  type Drawn,
+  deadLetter,
+  ignore,
+  linearBackoff,
+  options,
+  producer,
+  record,
+  reference,
+  retrySoon,
+  skip,
+  snooze,
+  sometimes,
+  variant,
+} from '../harness/draw.ts'
+import { type Behaviour, behaviours } from '../harness/handler.ts'
+
+export interface JobBehaviour extends Behaviour {
+  /** Commits an effect and its result with `tx.confirm`. */
+  readonly confirms?: boolean
+  /** What the handler does when it would otherwise succeed. */
+  readonly quirk?: 'snoozes once' | 'reports progress' | 'crashes its worker' | 'returns too much'
+}
+
+// The data of a job is its number.
+export const oneKey = (): string => 'a'
+export const threeKeys = (number: number): string => 'abc'[number % 3]!
+
+export const perKey = options<PerKey>({ concurrency: [1, 1, 2], perSecond: [2, 20] })
+
+export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
+  key: [oneKey, threeKeys],
+  keepMs: [0, 600_000, 3 * DAY_MS],
+  schema: [anySchema()],
+})
+
+export const workOptions = options<WorkOptions<number>>({
+  concurrency: [2, 5],
+  attempts: [1, 2, 3],
+  backoffMs: [0, 8_000, linearBackoff],
+  timeoutMs: [1_000, 10_000],
+  graceMs: [0, 5_000],
+  outageMs: [0, 20_000],
+  perSecond: [1, 5, 50],
+  onError: [ignore, deadLetter, skip, retrySoon, snooze],
+  onTrouble: [ignore],
+})
+
+type AllAddOptions = AddOptions & Omit<AddManyOptions<number>, keyof AddOptions>
+
+const jobKind = record({
+  options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce'>>(
+    {
+      delayMs: [1_500, 2 * DAY_MS],
+      // Relative to the time of the call.
+      runAt: [2_000, -2_000],
+      expiresInMs: [800, 6_000],
+      priority: [5, -5],
+      idempotencyKey: ['y', 'y', 'x'],
+      key: ['a', 'b'],
+    },
+    4,
+  ),
+  debounce: sometimes(options<Debounce>({ key: ['e'], delayMs: [200], delayMsMax: [2_000, 4_000] }), 7),
+  behaviour: options<JobBehaviour>(
+    {
+      ...behaviours,
+      durationMs: [300, 2_700, 2_700, 45_000],
+      confirms: [true],
+      quirk: ['snoozes once', 'reports progress', 'crashes its worker', 'returns too much'],
+    },
+    3,
+  ),
+})
+
+export const setup = record({
+  /** Half of the adds are of this kind, so that jobs with the same rare options meet. */
+  usual: jobKind,
+  queue: queueOptions,
+  perKey,
+  work: workOptions,
+  batch: sometimes(options<Omit<WorkManyOptions, keyof WorkOptions>>({ size: [1, 10], waitMs: [0, 400] }), 4),
+})
+
+export const operation = fc.oneof(
+  variant(14, 'add', {
+    producer,
+    call: fc.constantFrom('add', 'add', 'addMany', 'tx'),
+    count: fc.constantFrom(1, 1, 2, 7),
+    own: sometimes(jobKind, 2),
+  }),
+  variant(3, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
+  variant(2, 'retry', { job: reference }),
+  variant(2, 'replay', {}),
+  variant(1, 'pause', {}),
+  variant(2, 'resume', {}),
+)
+
+export type Setup = Drawn<typeof setup>
+export type Operation = Drawn<typeof operation>

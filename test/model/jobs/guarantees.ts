@@ -1,0 +1,226 @@
+import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
+import type { Guarantees } from '../harness/feature.ts'
+import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
+import { couldStart } from './could-start.ts'
+import { type History, type Job, resultOf } from './history.ts'
+
+/** How long a job may wait although it could start. */
+const START_WITHIN_MS = 2_500
+
+export const guarantees: Guarantees<History> = {
+  *'every accepted job reaches one end state, for a reason'(history) {
+    for (const job of history.jobs) {
+      if (job.duplicateOf || job.mergedInto) continue
+      const possible = possibleEnds(history, job)
+      const reported = reportedEnds(job)
+      if (possible.length === 0 || reported.length > 1 || reported.some((end) => !possible.includes(end)))
+        yield `${job.name} is reported as [${reported}], and can only be [${possible}]`
+    }
+  },
+
+  *'a job has its own result'({ jobs, setup }) {
+    for (const job of jobs) {
+      const { reply = {} } = job
+      const owner = ownerOf(job)
+      if ('value' in reply && reply.value !== resultOf(owner)) yield `${job.name} returned ${reply.value}`
+      const mayHaveNone =
+        setup.queue.keepMs === 0 || job.duplicateOf || owner.behaviour.quirk === 'returns too much'
+      if (reply.code?.startsWith('job-') === false && !mayHaveNone) yield `${job.name} has no result`
+    }
+  },
+
+  *'a job takes effect once'({ jobs, effects, world }) {
+    for (const { name, attempts, duplicateOf, deadLettered = Infinity } of jobs) {
+      if (attempts.some(({ start }) => start > deadLettered)) yield `${name} ran after it had failed`
+      if ((effects.get(name) ?? 0) > 1) yield `${name} was confirmed twice`
+      if (duplicateOf && attempts.length > 0) yield `${name} is a duplicate, and ran`
+      if (world.crashes.length === 0 && attempts.filter(hasSucceeded).length > 1)
+        yield `${name} succeeded twice`
+    }
+  },
+
+  *'an idempotency key deduplicates for a day, unless its job was cancelled or has expired'({ jobs }) {
+    for (const [first, second] of pairs(jobs)) {
+      if (!second.options.idempotencyKey || first.id !== second.id || first.duplicateOf) continue
+      const isTaken = !first.cancelled && first.attempts.length > 0 && second.addedMs < first.addedMs + DAY_MS
+      if (isTaken && !second.duplicateOf) yield `${second.name} was accepted after ${first.name}`
+    }
+  },
+
+  *'a dead letter is kept until it is replayed'({ jobs, deadLetters, setup }) {
+    for (const job of jobs) {
+      const hasFailed =
+        job.reply?.code === 'job-failed' && ownerOf(job) === job && setup.work.onError !== skip
+      if ((job.deadLettered || hasFailed) && !job.isReplayed && !deadLetters.includes(job))
+        yield `${job.name} is gone`
+    }
+  },
+
+  *'a worker runs no more handlers than its concurrency'({ calls, setup: { work, batch } }) {
+    for (const attempt of calls.flat()) {
+      const own = calls.filter((call) => call[0]?.process === attempt.process)
+      const running = own.filter((call) => runningAt(attempt, call, work.graceMs).length > 0)
+      if (running.length > (work.concurrency ?? 1)) yield `${names(running.flat())} ran together`
+    }
+    for (const call of calls) if (call.length > (batch?.size ?? 3)) yield `${names(call)} were one batch`
+  },
+
+  *'a key runs no more handlers than its concurrency'({ jobs, setup, limitRaised }) {
+    for (const attempts of attemptsByKey(jobs)) {
+      for (const attempt of attempts) {
+        const limit = (setup.perKey.concurrency ?? Infinity) + (attempt.start > limitRaised ? 1 : 0)
+        const running = runningAt(attempt, attempts.map(untilConfirmed), setup.work.graceMs)
+        if (running.length > limit) yield `${names(running)} ran together`
+      }
+    }
+  },
+
+  *'with a concurrency of 1, a key runs its jobs in the order of their adds'({ jobs, setup, limitRaised }) {
+    if (setup.perKey.concurrency !== 1) return
+    for (const [first, second] of pairs(
+      jobs.filter(({ key, rank }) => key !== undefined && rank !== undefined),
+    )) {
+      if (first.key !== second.key || first.options.priority !== second.options.priority) continue
+      const overtaking = second.attempts[0]?.start ?? Infinity
+      if (overtaking < limitRaised && first.attempts.some(({ start }) => start > overtaking))
+        yield `${second.name} overtook ${first.name}`
+    }
+  },
+}
+
+/** These need exact times, or observations during which nothing changes. */
+export const timedGuarantees: Guarantees<History> = {
+  *'counts agree with lists'({ listings }) {
+    for (const { counts, listed } of listings) {
+      const count = (phase: string): number => listed.filter(({ state }) => state === phase).length
+      if (new Set(listed.map(({ id }) => id)).size < listed.length) yield 'a job is listed twice'
+      for (const phase of ['waiting', 'delayed', 'running'] as const) {
+        if (counts[phase] !== count(phase))
+          yield `${counts[phase]} jobs are counted as ${phase}, and ${count(phase)} are listed`
+      }
+      const letters = listed.filter(({ state, data }) => state === 'failed' && data !== undefined)
+      if (counts.failed !== letters.length)
+        yield `${counts.failed} of ${letters.length} dead letters are counted`
+    }
+  },
+
+  *'a job starts only when it is due, and neither expired, cancelled nor paused'({
+    jobs,
+    world,
+    setup,
+    observations,
+  }) {
+    const fillMs = setup.batch ? (setup.batch.waitMs ?? 0) : 0
+    for (const { name, attempts, addedMs, dueMs, options, cancelled = Infinity } of jobs) {
+      const expiryMs = Math.max(addedMs, dueMs) + (options.expiresInMs ?? Infinity) + world.skewMs + fillMs
+      if (world.crashes.length === 0 && attempts[0] && attempts[0].startMs > expiryMs + 1)
+        yield `${name} had expired`
+      for (const { start, startMs } of attempts) {
+        if (startMs < dueMs - world.skewMs) yield `${name} was not due`
+        if (start > cancelled && fillMs === 0) yield `${name} was cancelled`
+        const from = observations.findLastIndex(({ atMs }) => atMs < startMs - fillMs)
+        const around = observations.slice(from, observations.findLastIndex(({ atMs }) => atMs <= startMs) + 2)
+        if (from >= 0 && around.every(({ isPaused }) => isPaused)) yield `${name} started during a pause`
+      }
+    }
+  },
+
+  *'jobs start no faster than the rate limits'({ jobs, calls, setup, world }) {
+    // The jobs of 100 ms may start together, and so may those of a batch.
+    const slackMs = 101 + (setup.batch?.waitMs ?? 0) + world.skewMs
+    function* tooFast(attempts: readonly Attempt[], perSecond = Infinity): Generator<string> {
+      const sorted = attempts.toSorted((left, right) => left.start - right.start)
+      for (const [[from, first], [to, last]] of pairs([...sorted.entries()]))
+        if (to - from > ((last.startMs - first.startMs + slackMs) * perSecond) / 1_000)
+          yield `${names(sorted.slice(from, to + 1))} started within ${last.startMs - first.startMs} ms`
+    }
+    yield* tooFast(calls.flat(), setup.work.perSecond)
+    for (const attempts of attemptsByKey(jobs)) yield* tooFast(attempts, setup.perKey.perSecond)
+  },
+
+  *'among the due jobs of a key, the highest priority starts first'({ jobs, setup, world }) {
+    // A job that a crashed worker had claimed is not available meanwhile.
+    if (world.crashes.length > 0) return
+    for (const {
+      name,
+      key,
+      options,
+      attempts: [first],
+      dueMs,
+      addedMs,
+    } of jobs) {
+      if (first === undefined || options.debounce) continue
+      const knownMs = Math.max(dueMs, addedMs) + 1_000 + world.skewMs
+      for (const lower of jobs) {
+        if (lower.key !== key || (lower.options.priority ?? 0) >= (options.priority ?? 0)) continue
+        // In an ordered key, a retry keeps its place.
+        const attempts =
+          key !== undefined && setup.perKey.concurrency === 1 ? lower.attempts.slice(0, 1) : lower.attempts
+        if (
+          attempts.some(
+            ({ startMs }) => knownMs < startMs && startMs < first.startMs - (setup.batch?.waitMs ?? 0),
+          )
+        )
+          yield `${lower.name} overtook ${name}`
+      }
+    }
+  },
+
+  *'a runnable job starts whenever there is capacity'(history) {
+    for (const job of history.jobs) {
+      let since = history.observations[0]!
+      for (const now of history.observations) {
+        if (!couldStart(history, job, since, now)) since = now
+        else if (now.atMs - since.atMs > START_WITHIN_MS + history.world.skewMs)
+          yield `${job.name} could have started from ${history.world.timeOf(since.atMs)} to ${history.world.timeOf(now.atMs)}`
+      }
+    }
+  },
+}
+
+/** The end states that the application's own actions can explain. */
+function possibleEnds(history: History, job: Job): string[] {
+  const { attempts, behaviour, options } = job
+  if (history.effects.has(job.name)) return ['done']
+  if (job.cancelled) return ['cancelled']
+  const ends = []
+  if (!behaviour.confirms && attempts.some(({ outcome }) => outcome === 'returns')) ends.push('done')
+  if (options.expiresInMs !== undefined && attempts.length === 0) ends.push('expired')
+  if (mayFail(history, job)) ends.push('failed')
+  return ends
+}
+
+function mayFail({ world, setup: { work } }: History, job: Job): boolean {
+  const failures = job.attempts.filter((each) => each.outcome === 'throws' || each.abortMs < Infinity).length
+  if (failures > 0 && (work.onError === deadLetter || work.onError === skip)) return true
+  const crashes = world.crashes.filter(({ atMs }) => atMs >= job.addedMs)
+  // Jobs that crash their workers cannot fail a sound job, unless it has only one attempt.
+  const isBystander = failures === 0 && crashes.every(({ by }) => by !== undefined && by !== job.name)
+  return failures + crashes.length >= (work.attempts ?? 5) && (!isBystander || work.attempts === 1)
+}
+
+function reportedEnds({ reply = {}, cancelled, deadLettered }: Job): string[] {
+  const ends = new Set<string>()
+  if ('value' in reply) ends.add('done')
+  if (reply.code?.startsWith('job-')) ends.add(reply.code.slice('job-'.length))
+  if (cancelled) ends.add('cancelled')
+  if (deadLettered) ends.add('failed')
+  return [...ends]
+}
+
+/** The job whose data the handler receives for this add. */
+function ownerOf(job: Job): Job {
+  const other = job.duplicateOf ?? job.mergedInto
+  return other === undefined ? job : ownerOf(other)
+}
+
+function* pairs<Item>(items: readonly Item[]): Generator<[earlier: Item, later: Item]> {
+  for (const [at, later] of items.entries()) for (const earlier of items.slice(0, at)) yield [earlier, later]
+}
+
+function* attemptsByKey(jobs: readonly Job[]): Generator<Attempt[]> {
+  for (const [key, own] of Map.groupBy(jobs, (job) => job.key))
+    if (key !== undefined) yield own.flatMap(({ attempts }) => attempts)
+}
+
+const names = (attempts: readonly Attempt[]): string => attempts.map(({ name }) => name).join(', ')

@@ -1,0 +1,57 @@
+import type { JobState } from '../../../src/blocks/queue/handle/job-state.ts'
+import type { JobCounts } from '../../../src/blocks/queue/job-counts.ts'
+import type { JobOptions } from '../../../src/blocks/queue/new-jobs.ts'
+import type { Attempt, Reply, Work } from '../harness/handler.ts'
+import type { Process, World } from '../harness/world.ts'
+import type { JobBehaviour, Setup } from './generator.ts'
+
+/** One add of a job, or one replay of its dead letter. */
+export interface Job extends Work {
+  readonly number: number
+  readonly behaviour: JobBehaviour
+  readonly options: JobOptions
+  readonly key: string | undefined
+  readonly addedMs: number
+  dueMs: number
+  /** Of two jobs, the one with the lower rank was enqueued first. Undefined if its order is not promised. */
+  rank: number | undefined
+  /** An add in a transaction returns nothing, so its id is known only once the job is seen. */
+  id?: string
+  reply?: Reply
+  /** The job that had this one's idempotency key. */
+  duplicateOf?: Job
+  /** The add that replaced this one's data by debouncing. */
+  mergedInto?: Job
+  /** The line of the trace at which `cancel` returned true. */
+  cancelled?: number
+  /** The line at which it was first listed as a dead letter. */
+  deadLettered?: number
+  isReplayed?: boolean
+}
+
+/** The queue at a moment when nothing was about to happen. */
+export interface Observation {
+  readonly atMs: number
+  readonly isPaused: boolean
+  readonly workers: readonly Process[]
+  readonly keyLimit: number
+  /** The jobs that have not ended. */
+  readonly open: ReadonlyMap<Job, JobState<number>>
+}
+
+/** What the users of a queue did and saw. */
+export interface History {
+  readonly world: World
+  readonly setup: Setup
+  readonly jobs: Job[]
+  /** The attempts of each call of the handler: one, or a batch. */
+  readonly calls: Attempt[][]
+  readonly observations: Observation[]
+  readonly listings: { readonly counts: JobCounts; readonly listed: readonly JobState<number>[] }[]
+  /** The line of the trace from which `perKey.concurrency` may be higher by one. */
+  limitRaised: number
+  deadLetters: readonly Job[]
+  effects: ReadonlyMap<string, number>
+}
+
+export const resultOf = ({ number }: Job): string => `result ${number}`

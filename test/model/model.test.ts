@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest'
+import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
+import { runSeed } from './run-seed.ts'
+
+let hasFailed = false
+
+test.for(testSeeds(process.env.DURE_SEED || '1-20'))(
+  'the guarantees hold with seed %i',
+  { timeout: 300_000 },
+  async (seed) => {
+    // One fault fails many seeds, and shrinking is slow, so only the first failure is shrunk.
+    const failure = await runSeed(seed, hasFailed ? { shrinkRuns: 0 } : {})
+    if (failure === undefined) return
+    hasFailed = true
+    expect.fail(failure.report)
+  },
+)

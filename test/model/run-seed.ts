@@ -1,0 +1,67 @@
+import { inspect } from 'node:util'
+import fc from 'fast-check'
+import { type Environment, virtualEnvironment } from './harness/environment.ts'
+import { type Feature, Violation } from './harness/feature.ts'
+import { scenarios } from './harness/scenario.ts'
+import { ScenarioRun, show } from './harness/scenario-run.ts'
+import { jobs } from './jobs/application.ts'
+import { sagas } from './sagas/application.ts'
+import { schedules } from './schedules/application.ts'
+import { topics } from './topics/application.ts'
+
+/** The features of a scenario, by the last digit of its seed. Few at a time, so that operations meet each other. */
+const MIXES: readonly Record<string, Feature>[] = [
+  { jobs, sagas, schedules, topics },
+  { jobs },
+  { jobs },
+  { jobs },
+  { jobs },
+  { sagas },
+  { sagas },
+  { sagas },
+  { schedules },
+  { topics },
+]
+
+export interface Failure {
+  readonly guarantee: string
+  readonly report: string
+}
+
+interface SeedOptions {
+  readonly createEnvironment?: () => Environment
+  /** How many smaller scenarios to try after a failure. */
+  readonly shrinkRuns?: number
+}
+
+/** Runs the scenario of a seed. If it fails, returns the smallest scenario found that violates the same guarantee. */
+export async function runSeed(
+  seed: number,
+  { createEnvironment = virtualEnvironment, shrinkRuns = 400 }: SeedOptions = {},
+): Promise<Failure | undefined> {
+  const features = MIXES[seed % MIXES.length]!
+  let failure: Failure | undefined
+  let runs = 0
+  const property = fc.asyncProperty(scenarios(features), async (scenario) => {
+    if (runs++ > shrinkRuns) return true
+    await using environment = createEnvironment()
+    const run = new ScenarioRun(environment, features)
+    try {
+      await run.run(scenario)
+      return true
+    } catch (error) {
+      const guarantee = error instanceof Violation ? error.guarantee : 'valid calls succeed'
+      if (failure !== undefined && failure.guarantee !== guarantee) return true
+      const lines = [
+        error instanceof Violation ? error.message : inspect(error),
+        `DURE_SEED=${seed}, ${scenario.workers} workers, ${show(scenario.setups)}`,
+        ...run.world.trace,
+      ]
+      failure = { guarantee, report: lines.join('\n') }
+      return false
+    }
+  })
+  const { failed, errorInstance } = await fc.check(property, { seed, numRuns: 1, unbiased: true })
+  if (failed && failure === undefined) throw errorInstance
+  return failure
+}

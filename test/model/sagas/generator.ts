@@ -1,0 +1,112 @@
+import fc from 'fast-check'
+import type { SagaOptions, SagaWorkOptions, StartOptions } from '../../../src/blocks/saga/saga.ts'
+import type { SendOptions } from '../../../src/blocks/saga/saga-run.ts'
+import type { JobsOptions, ReceiveOptions, StepOptions } from '../../../src/blocks/saga/steps.ts'
+import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
+import {
+  anySchema,
+  DAY_MS,
+  type Drawn,
+  ignore,
+  linearBackoff,
+  options,
+  producer,
+  record,
+  reference,
+  retrySoon,
+  snooze,
+  variant,
+} from '../harness/draw.ts'
+import { type Behaviour, behaviours } from '../harness/handler.ts'
+import { type JobBehaviour, oneKey, perKey, queueOptions, threeKeys, workOptions } from '../jobs/generator.ts'
+
+export const failAtOnce = () => 'fail' as const
+
+const sagaOptions = options<Omit<SagaOptions<number>, 'perKey'>>({
+  version: [2],
+  schema: [anySchema()],
+  keepMs: [600_000, 600_000, 10 * DAY_MS],
+  key: [oneKey, threeKeys],
+})
+
+export const setup = record({
+  parent: sagaOptions,
+  child: sagaOptions,
+  perKey,
+  work: options<SagaWorkOptions>(
+    { concurrency: [1, 2], graceMs: [5_000], onTrouble: [ignore], replayEachStep: [true] },
+    4,
+  ),
+  queue: queueOptions,
+  queuePerKey: perKey,
+  queueWork: workOptions,
+})
+
+/** The behaviour of the compensation, if there is one. */
+const undo = fc.option(options<Behaviour>({ ...behaviours, failures: [1] }, 5), { nil: undefined })
+
+const step = variant(6, 'step', {
+  /** A call to an idempotent service, or a transaction with the step's key. */
+  effect: fc.constantFrom('call', 'transaction'),
+  behaviour: options<Behaviour>(behaviours, 3),
+  undo,
+  options: options<Omit<StepOptions<string>, 'undo'>>(
+    {
+      attempts: [1, 2],
+      backoffMs: [0, linearBackoff],
+      timeoutMs: [1_000],
+      onError: [ignore, failAtOnce, retrySoon, snooze],
+      schema: [anySchema()],
+    },
+    3,
+  ),
+})
+
+const leaf = fc.oneof(
+  step,
+  variant(2, 'sleep', { durationMs: fc.constantFrom(2_000, 20_000, 9 * DAY_MS) }),
+  variant(1, 'receive', {
+    options: options<ReceiveOptions<string>>({ schema: [anySchema()], waitMs: [3_000], sentAs: ['go'] }),
+  }),
+  variant(1, 'throw', {}),
+  variant(3, 'jobs', {
+    jobs: fc.array(
+      options<JobBehaviour>(
+        { ...behaviours, confirms: [true], quirk: ['snoozes once', 'reports progress', 'returns too much'] },
+        3,
+      ),
+      { maxLength: 3 },
+    ),
+    undo,
+    options: options<Omit<JobsOptions, 'undo'>>(
+      { allSettled: [true], delayMs: [1_500], runAt: [0], expiresInMs: [800], key: ['a'], priority: [5] },
+      4,
+    ),
+  }),
+)
+
+const leaves = fc.array(leaf, { minLength: 1, maxLength: 2 })
+const instruction = fc.oneof(
+  { weight: 5, arbitrary: leaf },
+  variant(2, 'child', { program: leaves }),
+  variant(1, 'parallel', { program: leaves }),
+)
+
+export const operation = fc.oneof(
+  variant(6, 'start', {
+    producer,
+    saga: fc.constantFrom('order', 'trip'),
+    options: options<Omit<StartOptions, keyof CallOptions>>({ id: ['y', 'z'], key: ['b'] }),
+    program: fc.array(instruction, { minLength: 1, maxLength: 3 }),
+  }),
+  variant(3, 'cancel', { run: reference }),
+  variant(1, 'retry', { run: reference }),
+  variant(1, 'send', {
+    run: reference,
+    options: options<Omit<SendOptions, keyof CallOptions>>({ idempotencyKey: ['once'] }),
+  }),
+)
+
+export type Instruction = Drawn<typeof instruction>
+export type Setup = Drawn<typeof setup>
+export type Operation = Drawn<typeof operation>

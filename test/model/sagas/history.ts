@@ -1,0 +1,76 @@
+import type { SagaRun } from '../../../src/blocks/saga/saga-run.ts'
+import type { Reply, Work } from '../harness/handler.ts'
+import type { World } from '../harness/world.ts'
+import type { JobBehaviour } from '../jobs/generator.ts'
+import type { Instruction, Setup } from './generator.ts'
+
+/** A step or a job with an effect. Its name is unique in the scenario, and is also its result. */
+export interface Action extends Work {
+  readonly behaviour: JobBehaviour
+  readonly instruction: Extract<Instruction, { kind: 'step' | 'jobs' }>
+  readonly undo: Work | undefined
+}
+
+/** One call of the saga function's program: a run, or a child. Its index in `History.programs` is the saga's input. */
+export interface Program {
+  readonly name: string
+  readonly run: Run
+  readonly instructions: readonly Instruction[]
+  hasCompletedStep: boolean
+}
+
+/** One call of `start`. */
+export interface Run {
+  readonly name: string
+  /** The name of the saga and the id. */
+  readonly address: string
+  readonly handle: SagaRun<string[]>
+  /** Its instructions and actions, including those of its children. */
+  readonly instructions: Instruction[]
+  readonly actions: Action[]
+  /** The names of the messages that it has yet to be sent. */
+  readonly unsent: string[]
+  reply: Reply
+  isDuplicate?: boolean
+  isCancelled?: boolean
+}
+
+/** What the users of the sagas did and saw. */
+export interface History {
+  readonly world: World
+  readonly setup: Setup
+  readonly runs: Run[]
+  readonly programs: Program[]
+  readonly actions: Action[]
+  /** The effects in an external service, and at the end also those in the store. */
+  readonly effects: Map<string, number>
+}
+
+/** Records a program with its actions and children, and returns the input that makes a saga run it. */
+export function addProgram(
+  history: History,
+  run: Run,
+  name: string,
+  instructions: readonly Instruction[],
+): number {
+  const add = (instruction: Instruction, path: string): void => {
+    run.instructions.push(instruction)
+    if (instruction.kind === 'child') addProgram(history, run, path, instruction.program)
+    if (instruction.kind === 'parallel')
+      for (const [at, each] of instruction.program.entries()) add(each, `${path}.${at}`)
+    if (instruction.kind === 'receive' && name === run.name)
+      run.unsent.push(instruction.options.sentAs ?? path.slice(name.length + 1))
+    if (instruction.kind !== 'step' && instruction.kind !== 'jobs') return
+    const undo = instruction.undo && { name: `undo of ${path}`, behaviour: instruction.undo, attempts: [] }
+    for (const [at, behaviour] of (instruction.kind === 'step'
+      ? [instruction.behaviour]
+      : instruction.jobs
+    ).entries()) {
+      const action = { name: `${path}#${at}`, behaviour, instruction, undo, attempts: [] }
+      run.actions.push(action)
+      history.actions.push(action)
+    }
+  }
+  for (const [at, instruction] of instructions.entries()) add(instruction, `${name}/${at}`)
+  return history.programs.push({ name, run, instructions, hasCompletedStep: false }) - 1
+}

@@ -1,0 +1,55 @@
+import fc from 'fast-check'
+import type { ScheduleOptions } from '../../../src/blocks/schedule/schedule.ts'
+import type {
+  PutScheduleOptions,
+  ScheduleWriteOptions,
+} from '../../../src/blocks/stored-schedule/schedule-options.ts'
+import { type Drawn, HOUR_MS, ignore, options, record, variant } from '../harness/draw.ts'
+import { type Behaviour, behaviours } from '../harness/handler.ts'
+import { perKey, queueOptions } from '../jobs/generator.ts'
+
+/** The cron expression that is equivalent to each interval. */
+export const CRON: Readonly<Record<number, string>> = {
+  4000: '*/4 * * * * *',
+  6000: '*/6 * * * * *',
+  20000: '*/20 * * * * *',
+  30000: '*/30 * * * * *',
+  [8 * HOUR_MS]: '0 */8 * * *',
+  [12 * HOUR_MS]: '0 */12 * * *',
+}
+
+export const setup = record({
+  /** Intervals are two or three of these. */
+  unitMs: fc.constantFrom(2_000, 10_000, 4 * HOUR_MS),
+  isCron: fc.boolean(),
+  behaviour: options<Behaviour>({ ...behaviours, failures: [1] }, 3),
+  queue: queueOptions,
+  perKey,
+  stored: options<Omit<PutScheduleOptions, keyof ScheduleWriteOptions>>({
+    catchUp: ['all', 'all', 'once', 'never'],
+    overlap: ['allow', 'skip'],
+    spreadMs: [1_000],
+    priority: [5],
+    key: ['a'],
+    expiresInMs: [3_000],
+  }),
+  inCode: fc.option(
+    options<ScheduleOptions>({
+      catchUp: ['all', 'all', 'once', 'never'],
+      timeoutMs: [1_000],
+      onError: [ignore],
+      onTrouble: [ignore],
+    }),
+    { nil: undefined, freq: 2 },
+  ),
+})
+
+export const operation = fc.oneof(
+  variant(5, 'put', { units: fc.constantFrom(2, 3), isInTransaction: fc.boolean() }),
+  variant(1, 'pause', {}),
+  variant(2, 'resume', {}),
+  variant(1, 'delete', {}),
+)
+
+export type Setup = Drawn<typeof setup>
+export type Operation = Drawn<typeof operation>

@@ -1,0 +1,91 @@
+import type { Guarantees } from '../harness/feature.ts'
+import { runningAt, type Work } from '../harness/handler.ts'
+import type { World } from '../harness/world.ts'
+import type { Setup } from './generator.ts'
+
+/** The time that workers need to take over from one that has crashed, and to catch up. */
+const RECOVERY_MS = 30_000
+
+/** A time during which a schedule was active with one interval. */
+export interface Period {
+  readonly everyMs: number
+  readonly fromMs: number
+  toMs: number
+  /** Pausing or deleting a schedule drops the occurrences that it has missed. Changing it does not. */
+  droppedMs: number
+}
+
+/** What happened to one schedule. */
+export interface History {
+  readonly name: string
+  readonly world: World
+  readonly options: Setup['stored']
+  readonly isExclusive: boolean
+  readonly periods: Period[]
+  /** By the time of the occurrence. */
+  readonly runs: Map<number, Work>
+  effects: ReadonlyMap<string, number>
+}
+
+export const guarantees: Guarantees<History> = {
+  *'an occurrence takes effect once'({ runs, effects }) {
+    for (const { name } of runs.values())
+      if ((effects.get(name) ?? 0) > 1) yield `${name} was confirmed twice`
+  },
+
+  *'the runs of an exclusive schedule do not overlap'({ runs, isExclusive }) {
+    const attempts = [...runs.values()].flatMap((run) => run.attempts)
+    for (const attempt of attempts)
+      if (isExclusive && runningAt(attempt, attempts).length > 1)
+        yield `${attempt.name} started beside another run`
+  },
+}
+
+/** These need exact times. */
+export const timedGuarantees: Guarantees<History> = {
+  *'a schedule runs only at its occurrences, and not after they have expired'({
+    runs,
+    periods,
+    options,
+    world,
+  }) {
+    const { skewMs } = world
+    const { spreadMs = 0, expiresInMs = Infinity } = options
+    for (const [dueMs, { name, attempts }] of runs) {
+      const isDue = ({ everyMs, fromMs, toMs }: Period): boolean =>
+        dueMs % everyMs === 0 && dueMs >= fromMs - skewMs - spreadMs && dueMs <= toMs + skewMs
+      if (!periods.some(isDue)) yield `${name} is not an occurrence`
+      const lateMs = (attempts[0]?.startMs ?? dueMs) - dueMs
+      if (lateMs < -skewMs) yield `${name} started early`
+      // With `once`, one job also stands for later occurrences.
+      const mayBeLate = (options.catchUp ?? 'once') === 'once' || world.crashes.length > 0
+      if (!mayBeLate && lateMs > spreadMs + expiresInMs + skewMs) yield `${name} had expired`
+    }
+  },
+
+  *'an occurrence runs unless an option drops it'({ name, runs, periods, options, world }) {
+    const marginMs = world.skewMs + (options.spreadMs ?? 0)
+    const isCalm = (atMs: number): boolean =>
+      world.skewMs === 0 &&
+      !world.downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
+    const dropsWhenBusy = options.overlap === 'skip' || options.expiresInMs !== undefined
+    const attempts = [...runs.values()].flatMap((run) => run.attempts)
+    for (const { everyMs, fromMs, toMs, droppedMs } of periods) {
+      for (
+        let dueMs = (Math.floor((fromMs + marginMs) / everyMs) + 1) * everyMs;
+        dueMs < toMs - marginMs;
+        dueMs += everyMs
+      ) {
+        const isBusy = attempts.some(
+          ({ startMs, endMs }) => startMs <= dueMs + marginMs && dueMs <= endMs + 1_000,
+        )
+        const catchesUp =
+          options.catchUp === 'all' &&
+          !dropsWhenBusy &&
+          [...runs.keys()].some((laterMs) => dueMs < laterMs && laterMs < droppedMs - marginMs)
+        if (!runs.has(dueMs) && (catchesUp || (isCalm(dueMs) && !isBusy)))
+          yield `${name} did not run for ${world.timeOf(dueMs)}`
+      }
+    }
+  },
+}

@@ -1,0 +1,107 @@
+import type { Dure } from '../../../src/app/dure.ts'
+import type { Topic } from '../../../src/blocks/topic/topic.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { DAY_MS } from '../harness/draw.ts'
+import { type Application, type Feature, verify } from '../harness/feature.ts'
+import { addEffect, handle, readEffects } from '../harness/handler.ts'
+import type { Process, World } from '../harness/world.ts'
+import { type Operation, operation, type Setup, setup } from './generator.ts'
+import { type Delivery, guarantees } from './guarantees.ts'
+
+export const topics: Feature<Setup, Operation> = {
+  setup,
+  operation,
+  permanentRows:
+    /^\+group\/events\/[^/]+\/(members\/(member|owner)|progress\/position)\b|^\+published\/events =|^\+topic\/.* = \[\]$/,
+  create: (world, drawn) => new TopicsApplication(world, drawn),
+}
+
+/** Uses one topic with its consumer groups. The data of an event is its number. */
+class TopicsApplication implements Application<Operation> {
+  readonly #world: World
+  readonly #setup: Setup
+  readonly #topic: Topic<number>
+  readonly #groups: (Setup['groups'][number] & { readonly name: string; readonly deliveries: Delivery[] })[]
+  /** When each idempotency key last published an event. */
+  readonly #usedMs = new Map<string, number>()
+  #published = 0
+
+  constructor(world: World, setup: Setup) {
+    this.#world = world
+    this.#setup = setup
+    this.#topic = this.#topicOf(world.observer)
+    this.#groups = setup.groups.map((group, at) => ({ ...group, name: `group-${at}`, deliveries: [] }))
+  }
+
+  async start(process: Process): Promise<void> {
+    const { dure } = process
+    for (const { name, deliveries, confirms, options } of this.#groups) {
+      await this.#topicOf(dure).subscribe(
+        name,
+        (event) =>
+          handle(this.#world, process, deliveries[event.data]!, event.signal, async (attempt) => {
+            if (!confirms) return
+            await dure.transact(async (tx) => {
+              await addEffect(dure, tx, attempt.name)
+              tx.confirm(event)
+            })
+          }),
+        options,
+      )
+    }
+  }
+
+  async apply(operation: Operation): Promise<void> {
+    if (operation.kind === 'publish') {
+      for (let count = 0; count < operation.count; count++) await this.#publish(operation)
+      return
+    }
+    for (const { name, deliveries } of this.#groups) {
+      for (const letter of await collect(this.#topic.deadLetters(name))) {
+        deliveries[letter.data]!.isReplayed = true
+        await letter.replay()
+      }
+    }
+  }
+
+  async finish(): Promise<string[]> {
+    return (await this.#topic.groups()).filter(({ events }) => events > 0).map(({ name }) => name)
+  }
+
+  async check(): Promise<void> {
+    const effects = await readEffects(this.#world.observer)
+    for (const group of this.#groups) {
+      for await (const { data } of this.#topic.deadLetters(group.name))
+        group.deliveries[data]!.isDeadLetter = true
+      verify(guarantees, { ...group, effects, hasCrashed: this.#world.crashes.length > 0 })
+    }
+  }
+
+  async cleanUp(): Promise<void> {
+    for (const { name } of this.#groups)
+      for await (const letter of this.#topic.deadLetters(name)) await letter.discard()
+    if (this.#setup.topic.keepMs === undefined) await this.#topic.trim({ olderThanMs: 0 })
+  }
+
+  #topicOf(dure: Dure): Topic<number> {
+    return dure.topic('events', this.#setup.topic)
+  }
+
+  async #publish({
+    producer,
+    isInTransaction,
+    options,
+    behaviour,
+  }: Extract<Operation, { kind: 'publish' }>): Promise<void> {
+    const number = this.#published++
+    const { idempotencyKey = `none ${number}` } = options
+    const isDuplicate = Date.now() < (this.#usedMs.get(idempotencyKey) ?? 0) + DAY_MS
+    if (!isDuplicate) this.#usedMs.set(idempotencyKey, Date.now())
+    const key = this.#setup.topic.key?.(number)
+    for (const { name, deliveries } of this.#groups)
+      deliveries.push({ name: `event ${number} in ${name}`, key, isDuplicate, behaviour, attempts: [] })
+    const dure = this.#world.producers[producer]!
+    if (isInTransaction) await dure.transact((tx) => this.#topicOf(dure).publish(number, { ...options, tx }))
+    else await this.#topicOf(dure).publish(number, options)
+  }
+}

@@ -1,0 +1,58 @@
+import fc from 'fast-check'
+import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
+import type { SubscribeOptions, TopicOptions } from '../../../src/blocks/topic/topic.ts'
+import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
+import {
+  anySchema,
+  DAY_MS,
+  type Drawn,
+  deadLetter,
+  ignore,
+  linearBackoff,
+  options,
+  producer,
+  record,
+  retrySoon,
+  skip,
+  snooze,
+  variant,
+} from '../harness/draw.ts'
+import { type Behaviour, behaviours } from '../harness/handler.ts'
+import { oneKey, threeKeys } from '../jobs/generator.ts'
+
+const group = record({
+  confirms: fc.boolean(),
+  options: options<SubscribeOptions<number>>({
+    concurrency: [2, 5],
+    attempts: [1, 2],
+    timeoutMs: [1_000],
+    backoffMs: [0, linearBackoff],
+    outageMs: [0, 20_000],
+    from: ['start', 'now'],
+    onError: [ignore, deadLetter, skip, retrySoon, snooze],
+    onTrouble: [ignore],
+  }),
+})
+
+export const setup = record({
+  topic: options<TopicOptions<number>>({
+    schema: [anySchema()],
+    key: [oneKey, threeKeys],
+    keepMs: [600_000, 3 * DAY_MS],
+  }),
+  groups: fc.array(group, { maxLength: 2 }),
+})
+
+export const operation = fc.oneof(
+  variant(5, 'publish', {
+    producer,
+    count: fc.constantFrom(1, 1, 4),
+    isInTransaction: fc.boolean(),
+    options: options<Omit<PublishOptions, keyof CallOptions>>({ idempotencyKey: ['x', 'y'] }, 4),
+    behaviour: options<Behaviour>(behaviours, 3),
+  }),
+  variant(1, 'replay', {}),
+)
+
+export type Setup = Drawn<typeof setup>
+export type Operation = Drawn<typeof operation>

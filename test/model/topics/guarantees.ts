@@ -1,0 +1,68 @@
+import { deadLetter, skip } from '../harness/draw.ts'
+import type { Guarantees } from '../harness/feature.ts'
+import { hasSucceeded, runningAt, type Work } from '../harness/handler.ts'
+import type { Setup } from './generator.ts'
+
+/** One event in one consumer group. */
+export interface Delivery extends Work {
+  readonly key: string | undefined
+  readonly isDuplicate: boolean
+  isDeadLetter?: boolean
+  isReplayed?: boolean
+}
+
+/** What one consumer group saw. */
+export type History = Setup['groups'][number] & {
+  readonly deliveries: readonly Delivery[]
+  readonly effects: ReadonlyMap<string, number>
+  readonly hasCrashed: boolean
+}
+
+export const guarantees: Guarantees<History> = {
+  *'every event is handled, or fails for a reason'({ deliveries, options, confirms, effects }) {
+    const allowed = options.onError === deadLetter || options.onError === skip ? 1 : (options.attempts ?? 5)
+    for (const { name, attempts, isDuplicate, isDeadLetter } of deliveries) {
+      const isHandled = confirms ? effects.has(name) : attempts.some(({ outcome }) => outcome === 'returns')
+      const mayFail = attempts.filter((attempt) => !hasSucceeded(attempt)).length >= allowed
+      if (isDeadLetter && !mayFail) yield `${name} is a dead letter with attempts left`
+      if (!isDuplicate && !isHandled && !isDeadLetter && !(mayFail && options.onError === skip))
+        yield `${name} is lost`
+    }
+  },
+
+  *'an event takes effect once'({ deliveries, effects }) {
+    for (const { name, attempts, isDuplicate, isDeadLetter } of deliveries) {
+      if ((effects.get(name) ?? 0) > (isDeadLetter ? 0 : 1)) yield `${name} was confirmed too often`
+      if (isDuplicate && attempts.length > 0) yield `${name} is a duplicate, and was delivered`
+    }
+  },
+
+  *'a member runs no more handlers than its concurrency, and a key runs one'({ deliveries, options }) {
+    for (const { key, attempts } of deliveries) {
+      for (const attempt of attempts) {
+        const running = (among: readonly Delivery[]) =>
+          runningAt(
+            attempt,
+            among.flatMap((each) => each.attempts),
+          )
+        if (
+          running(deliveries).filter(({ process }) => process === attempt.process).length >
+          (options.concurrency ?? 1)
+        )
+          yield `${attempt.name} started in a full member`
+        if (key !== undefined && running(deliveries.filter((each) => each.key === key)).length > 1)
+          yield `${attempt.name} started beside another handler of its key`
+      }
+    }
+  },
+
+  *'the events of a key are handled in order'({ deliveries, hasCrashed }) {
+    const latest = new Map<string, number>()
+    for (const { name, key, attempts, isReplayed } of deliveries) {
+      if (key === undefined || attempts.length === 0) continue
+      if (attempts[0]!.start < (latest.get(key) ?? 0)) yield `${name} overtook an earlier event`
+      // A crash or a replay delivers an event again after later ones.
+      latest.set(key, attempts.at(hasCrashed || isReplayed ? 0 : -1)!.start)
+    }
+  },
+}
