@@ -1,4 +1,4 @@
-/** Ten small applications. `crashTest` must detect the mistake in each, and pass its corrected twin. */
+/** Small applications. `crashTest` must detect the mistake in each, and pass its corrected twin. */
 import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
 import { type CrashTest, crashTest, type TestDure } from '../../src/entries/testing.ts'

@@ -64,7 +64,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
 }
 
 export interface CrashTestResult {
-  /** The number of writes of the application at which faults were injected. */
+  /** The number of writes and waits of the application at which faults were injected. */
   readonly boundaries: number
   /** The number of runs, including the one without faults. */
   readonly runs: number
@@ -76,8 +76,8 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
 }
 
 /**
- * Runs a scenario once, and then again for every write of the application with each kind of fault. Rejects at the first
- * run whose `check` or `run` throws, with the fault, a timeline and the option that replays it.
+ * Runs a scenario once, and then again for every write and wait of the application with each kind of fault. Rejects at
+ * the first run whose `check` or `run` throws, with the fault, a timeline and the option that replays it.
  *
  * ```ts
  * await crashTest({

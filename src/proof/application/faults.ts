@@ -7,6 +7,8 @@ import type { Described } from './describe-write.ts'
  * - `lose-response`: the write is applied, and the call fails with the outcome `unknown`.
  * - `pause`: it stops for longer than its lease while a replacement starts, and then sends the write and continues.
  * - `deploy`: like `crash-after`, but the processes restart with the second version of the code.
+ *
+ * `crash-before` and `pause` also happen while the process waits for `dure.sleep`, or a handler waits for a read.
  */
 export type CrashFault = 'crash-before' | 'crash-after' | 'lose-response' | 'pause' | 'deploy'
 
@@ -18,13 +20,29 @@ export const FAULTS: readonly CrashFault[] = [
   'deploy',
 ]
 
-/** A point at which a crash test can inject a fault: a write of the application that changed the store. */
-export interface Boundary {
+/** The faults that also apply while the application waits between two writes. */
+const WAIT_FAULTS: readonly CrashFault[] = ['crash-before', 'pause']
+
+/** A point at which a crash test can inject a fault. */
+export type Boundary = WriteBoundary | WaitBoundary
+
+/** A write of the application that changed the store. */
+interface WriteBoundary {
   /** The write's index among all writes of the run, including those that changed nothing. */
   readonly index: number
   readonly write: Described
   /** The name of the handler that returned between this process's previous write and this one, if any. */
   readonly after: string | undefined
+}
+
+/** A sleep or a read of the application. */
+interface WaitBoundary {
+  /** The index of the last write before the wait. */
+  readonly index: number
+  /** The wait's index among all waits of the run. */
+  readonly wait: number
+  /** Who waits for what, such as `step "pay" sleeps`. */
+  readonly text: string
 }
 
 export interface PlannedFault {
@@ -33,20 +51,24 @@ export interface PlannedFault {
 }
 
 /**
- * Returns the fault with this number. Every pair of a write and a fault kind has a number, starting at 1, even if the
+ * Returns the fault with this number. Every pair of a boundary and a fault kind has a number, starting at 1, even if the
  * test does not use that kind.
  */
 export function faultByNumber(boundaries: readonly Boundary[], number: number): PlannedFault | undefined {
   const boundary = boundaries[Math.floor((number - 1) / FAULTS.length)]
-  return boundary && { boundary, kind: FAULTS[(number - 1) % FAULTS.length]! }
+  const kind = FAULTS[(number - 1) % FAULTS.length]!
+  return boundary && ('write' in boundary || WAIT_FAULTS.includes(kind)) ? { boundary, kind } : undefined
 }
 
 export function faultNumbers(boundaries: readonly Boundary[], kinds: readonly CrashFault[]): number[] {
   const all = Array.from({ length: boundaries.length * FAULTS.length }, (_, at) => at + 1)
-  return all.filter((number) => kinds.includes(faultByNumber(boundaries, number)!.kind))
+  return all.filter((number) => kinds.some((kind) => kind === faultByNumber(boundaries, number)?.kind))
 }
 
-export function describeFault({ kind, boundary: { write, after } }: PlannedFault): string {
+export function describeFault({ kind, boundary }: PlannedFault): string {
+  if ('wait' in boundary)
+    return `${kind === 'pause' ? 'pause past the lease' : 'crash'} while ${boundary.text}`
+  const { write, after } = boundary
   const commit = `the commit that ${write.text}`
   const before =
     after === undefined ? `before ${commit}` : `after ${after} ran and before its result was stored`

@@ -7,7 +7,7 @@ import type { ReferenceLease } from '../../ports/key-value/reference/reference-l
 import type { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
-import { beginVirtualWait, markActive } from './running-code.ts'
+import { beginVirtualWait, markActive, type WaitKind } from './running-code.ts'
 
 /**
  * The keys that a request may change, with the kind of each operation. The keys of a `claim` request are not known in
@@ -33,6 +33,8 @@ export interface StoreOwner {
   readonly intercept: ((write: Write) => Interception) | undefined
   /** A hook that is called for each store request. The crash test can kill the process from this hook. */
   readonly onRequest: (() => void) | undefined
+  /** Called when a wait begins. The crash test can kill or pause the process from this hook. */
+  readonly onWait: ((kind: WaitKind) => void) | undefined
 }
 
 /** The connection of one test process to the shared in-memory store. No request or response passes while the process is stopped. */
@@ -50,17 +52,17 @@ export class ProcessStore implements Port.KeyValueStore {
   }
 
   get(key: Uint8Array, options?: Port.ReadOptions): Promise<Port.Stored> {
-    return this.#call(() => this.#store.get(key, options))
+    return this.#read(() => this.#store.get(key, options))
   }
 
   getMany(keys: readonly Uint8Array[], options?: Port.ReadOptions): Promise<readonly Port.Stored[]> {
-    return this.#call(() => this.#store.getMany(keys, options))
+    return this.#read(() => this.#store.getMany(keys, options))
   }
 
   async *range(range: Port.KeyRange, options?: Port.RangeOptions): AsyncGenerator<Port.StoredRow> {
     const rows = this.#store.range(range, options)
     for (
-      let next = await this.#call(() => rows.next());
+      let next = await this.#read(() => rows.next());
       !next.done;
       next = await this.#call(() => rows.next())
     )
@@ -152,6 +154,12 @@ export class ProcessStore implements Port.KeyValueStore {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** The hook runs after the read, so that a paused process continues with a stale value. */
+  #read<Result>(request: () => Promise<Result>): Promise<Result> {
+    const { onWait } = this.#owner
+    return this.#call(onWait === undefined ? request : () => request().finally(() => onWait('read')))
   }
 
   async #write<Result>(

@@ -1,8 +1,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { performance } from 'node:perf_hooks'
+import type { SpanDescriptor } from '../../tracing/in-span.ts'
 
 /** A handler of the application, or the `run` of a crash test, that has not returned yet. */
 interface Activity {
+  /** The handler, unless this is other code. */
+  readonly handler: SpanDescriptor | undefined
+  /** How many of its waits `countWait` has seen. */
+  waits: number
   /** Whether the process that runs this code is paused or dead. */
   readonly isStopped: () => boolean
   /** The real (not virtual) time at which this code last used Dure. */
@@ -13,6 +18,9 @@ interface Activity {
    */
   virtualWaits: number
 }
+
+/** What application code can wait for between two writes: `dure.sleep`, or a read from the store. */
+export type WaitKind = 'sleep' | 'read'
 
 const current = new AsyncLocalStorage<Activity>()
 
@@ -41,8 +49,23 @@ export class RunningCode {
     return activity !== undefined && this.#activities.has(activity)
   }
 
-  async track<Result>(run: () => Result | Promise<Result>, isStopped: () => boolean): Promise<Result> {
-    const activity = { isStopped, activeAtMs: performance.now(), virtualWaits: 0 }
+  /**
+   * Counts a wait of the calling code, and returns its handler and its number of waits so far. Returns undefined for a
+   * read outside a running handler, because Dure's own workers make those.
+   */
+  countWait(kind: WaitKind): Pick<Activity, 'handler' | 'waits'> | undefined {
+    const activity = current.getStore()
+    const handler = this.includesCaller ? activity?.handler : undefined
+    if (activity === undefined || (kind === 'read' && handler === undefined)) return undefined
+    return { handler, waits: ++activity.waits }
+  }
+
+  async track<Result>(
+    run: () => Result | Promise<Result>,
+    isStopped: () => boolean,
+    handler?: SpanDescriptor,
+  ): Promise<Result> {
+    const activity = { handler, waits: 0, isStopped, activeAtMs: performance.now(), virtualWaits: 0 }
     this.#activities.add(activity)
     try {
       return await current.run(activity, run)

@@ -3,6 +3,7 @@ import type { Logger } from '../../foundation/logger.ts'
 import { describeHandler, describeWrite } from './describe-write.ts'
 import { type Boundary, describeFault, type PlannedFault } from './faults.ts'
 import type { Interception, Write } from './process-store.ts'
+import type { WaitKind } from './running-code.ts'
 import { TestDure } from './test-dure.ts'
 import { TestProcess } from './test-process.ts'
 import { TestWorld, type VirtualTimeOptions } from './test-world.ts'
@@ -20,6 +21,8 @@ const PAUSE_MARGIN_MS = 20_000
  * requests that never sleeps would otherwise block the clock and the event loop forever.
  */
 const REQUESTS_PER_INSTANT_MAX = 50_000
+/** Only this many waits of one handler call get faults, so that a loop that polls does not add runs without end. */
+const WAITS_PER_CALL_MAX = 20
 
 /** Starts one process of the application: its workers, consumers and schedules. It is called again after each crash. */
 export type AppProcess<World> = (dure: TestDure, world: World) => unknown
@@ -43,7 +46,7 @@ export interface RunFailure {
 }
 
 export interface RunRecord {
-  /** The writes that came after this run's last fault. A later run can inject an additional fault at any of them. */
+  /** The writes, and then the waits, that came after this run's last fault. A later run can inject an additional fault at any of them. */
   readonly boundaries: readonly Boundary[]
   /** A description of every write of the run, with ids left out so that runs can be compared. */
   readonly shapes: readonly string[]
@@ -93,6 +96,8 @@ class ScenarioRun<World, Result> {
   #apps: Scenario<World, Result>['apps']
   #outside!: World
   readonly #boundaries: Boundary[] = []
+  readonly #waitBoundaries: Boundary[] = []
+  #waits = 0
   #injected = 0
   #exits = 0
   /** When the latest fault is over: its process has restarted or resumed, and its leases have expired. */
@@ -127,14 +132,16 @@ class ScenarioRun<World, Result> {
     const settledAtMs = (): number => Math.max(ranAtMs, this.#recoveredAtMs) + settleMs
     do await this.#world.runUntil(settledAtMs(), () => this.#failure !== undefined)
     while (clock.nowMs < settledAtMs() && this.#failure === undefined)
-    if (this.#injected < this.#plan.faults.length) this.#diverged('it made fewer writes')
+    if (this.#injected < this.#plan.faults.length) this.#diverged('it made fewer writes or waits')
     this.#isChecking = true
+    // Abort the signals of frozen processes too, now that their handlers can no longer help the recovery.
+    for (const each of this.#processes.keys()) if (each.isDead) each.kill()
     await this.#complete('check', async () => {
       if ((await check(dure, this.#outside, result as Result)) === false)
         throw new Error('check returned false')
     })
     return {
-      boundaries: this.#boundaries,
+      boundaries: [...this.#boundaries, ...this.#waitBoundaries],
       shapes: this.#shapes,
       timeline: this.#timeline,
       failure: this.#failure,
@@ -183,6 +190,7 @@ class ScenarioRun<World, Result> {
         return () => (own.returned = handler)
       },
       onRequest: () => this.#countRequest(app),
+      onWait: (kind) => this.#interceptWait(process, name, kind),
       intercept: (write) => this.#intercept(process, own, write),
     })
     this.#processes.set(process, app)
@@ -215,7 +223,7 @@ class ScenarioRun<World, Result> {
       this.#fail({
         problem: `the application made more than ${writesMax} writes, and has not finished: end the loop, or make the scenario smaller`,
       })
-    const fault = faults.find(({ boundary }) => boundary.index === index)
+    const fault = faults.find(({ boundary }) => 'write' in boundary && boundary.index === index)
     const inject = (): void => {
       this.#injected++
       this.#timeline.add(own.name, describeFault(fault!), true)
@@ -246,6 +254,23 @@ class ScenarioRun<World, Result> {
     }
   }
 
+  #interceptWait(process: TestProcess, name: string, kind: WaitKind): void {
+    if (this.#isChecking || process.stopped !== undefined) return
+    const caller = this.#world.running.countWait(kind)
+    if (caller === undefined || caller.waits > WAITS_PER_CALL_MAX) return
+    const { faults } = this.#plan
+    const wait = this.#waits++
+    const who = caller.handler === undefined ? this.#processes.get(process) : describeHandler(caller.handler)
+    if (this.#injected === faults.length)
+      this.#waitBoundaries.push({ index: this.#shapes.length - 1, wait, text: `${who} ${kind}s` })
+    const fault = faults.find(({ boundary }) => 'wait' in boundary && boundary.wait === wait)
+    if (fault === undefined) return
+    this.#injected++
+    this.#timeline.add(name, describeFault(fault), true)
+    if (fault.kind === 'pause') this.#pause(process, name)
+    else this.#crash(process, 'freeze')
+  }
+
   #countRequest(caller: string): void {
     const atMs = this.#world.clock.nowMs
     if (this.#requests.atMs !== atMs) this.#requests = { atMs, count: 0 }
@@ -256,10 +281,10 @@ class ScenarioRun<World, Result> {
     this.killAll()
   }
 
-  #crash(process: TestProcess): void {
+  #crash(process: TestProcess, how: 'kill' | 'freeze' = 'kill'): void {
     if (process.isDead) return
     this.#recoverIn(RESTART_MS + process.leaseMs)
-    process.kill()
+    process[how]()
     this.#world.clock.timer(RESTART_MS, () => this.#start(this.#processes.get(process)!))
   }
 

@@ -15,6 +15,7 @@ export interface ProcessOptions {
   readonly logger: Logger | undefined
   readonly intercept?: StoreOwner['intercept']
   readonly onRequest?: StoreOwner['onRequest']
+  readonly onWait?: StoreOwner['onWait']
   /** Called when a handler starts. The function that it returns is called when the handler has ended. */
   readonly onHandler?: (handler: SpanDescriptor) => () => void
 }
@@ -25,11 +26,12 @@ export class TestProcess implements StoreOwner {
   readonly store: ProcessStore
   readonly intercept: StoreOwner['intercept']
   readonly onRequest: StoreOwner['onRequest']
+  readonly onWait: StoreOwner['onWait']
   readonly #world: TestWorld
   #stop: Resolvers<void> | undefined
   #isDead = false
 
-  constructor(world: TestWorld, { name, logger, intercept, onRequest, onHandler }: ProcessOptions) {
+  constructor(world: TestWorld, { name, logger, intercept, onRequest, onWait, onHandler }: ProcessOptions) {
     const { clock } = world
     const whenRunning = (fire: () => void) => (): void => {
       if (this.#stop === undefined) withClock(clock, fire)
@@ -52,6 +54,7 @@ export class TestProcess implements StoreOwner {
     this.#world = world
     this.intercept = intercept
     this.onRequest = onRequest
+    this.onWait = onWait
     this.store = new ProcessStore(world.model, this)
     this.runtime = {
       name,
@@ -82,7 +85,9 @@ export class TestProcess implements StoreOwner {
         while (this.#stop !== undefined) await this.#stop.promise
         const ended = onHandler?.(handler)
         try {
-          return await withClock(clock, () => world.running.track(run, () => this.#stop !== undefined))
+          return await withClock(clock, () =>
+            world.running.track(run, () => this.#stop !== undefined, handler),
+          )
         } finally {
           ended?.()
         }
@@ -108,6 +113,7 @@ export class TestProcess implements StoreOwner {
 
   /** Resolves after this much virtual time. */
   sleep(delayMs: number): Promise<void> {
+    this.onWait?.('sleep')
     const endWait = beginVirtualWait()
     return new Promise<void>((resolve) => void this.runtime.timer(delayMs, resolve)).finally(endWait)
   }
@@ -123,9 +129,14 @@ export class TestProcess implements StoreOwner {
    * expire later.
    */
   kill(): void {
-    this.#isDead = true
-    this.#stop = withResolvers()
+    this.freeze()
     for (const lease of [...this.store.leases]) lease.unpin(true)
+  }
+
+  /** Like `kill`, but aborts no signal, which could wake a waiting handler and run its `catch` and `finally` blocks. */
+  freeze(): void {
+    this.#isDead = true
+    this.pause()
   }
 
   pause(): void {
