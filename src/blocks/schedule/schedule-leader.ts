@@ -46,6 +46,7 @@ interface LeaderOptions {
   readonly run: (run: ScheduledRun) => unknown
   readonly catchUp: CatchUp
   readonly timeoutMs: number | undefined
+  readonly graceMs: number | undefined
   readonly task: BackgroundTask
   readonly onError: (error: unknown) => void
   readonly onTrouble: OnTrouble | undefined
@@ -76,7 +77,7 @@ export class ScheduleLeader {
    */
   #leadingSinceMs = 0
   #isDraining = false
-  /** The promise of the latest run, from the write that records its start to the write that records its outcome. */
+  /** The promise of the latest run, from the write that records its start until its outcome is recorded and its handler has stopped. */
   #inFlight: Promise<void> | undefined
   /** Set while a handler runs. */
   #handler: HandlerRun | undefined
@@ -109,7 +110,7 @@ export class ScheduleLeader {
    * to finish.
    */
   get isCalledByHandler(): boolean {
-    return this.#handler !== undefined && callingRun.getStore() === this.#handler
+    return this.#handler?.isRunning === true && callingRun.getStore() === this.#handler
   }
 
   /** Stops starting new runs. Resolves once the current run has been recorded or abandoned. */
@@ -137,7 +138,14 @@ export class ScheduleLeader {
     // write could recreate the row of a schedule that has just been removed.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
-    else if (!this.#isDraining) await (this.#inFlight = this.#run(next, row, lead))
+    else if (!this.#isDraining)
+      await (this.#inFlight = this.#run(next, row, lead).finally(() => this.#awaitHandler()))
+  }
+
+  /** Waits for a handler that has timed out, so that it does not overlap with the next run. */
+  async #awaitHandler(): Promise<void> {
+    await this.#handler?.stopped(this.#options.graceMs)
+    this.#handler = undefined
   }
 
   #stop(): void {
@@ -222,8 +230,6 @@ export class ScheduleLeader {
       // A run that was interrupted by the loss of the leadership is restarted by the next leader.
       if (lead.signal.aborted && !isConfirmed) return
       outcome = this.#failed(id, error)
-    } finally {
-      this.#handler = undefined
     }
     if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
       return

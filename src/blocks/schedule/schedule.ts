@@ -7,7 +7,7 @@ import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import { checkFailureOptions } from '../core/failure-policy.ts'
+import { checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
 import { type CloseOptions, closable } from '../core/graceful-close.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
@@ -29,6 +29,8 @@ export interface ScheduleOptions {
    * its later writes. By default there is no limit, and a handler that never returns blocks all later runs.
    */
   readonly timeoutMs?: number | undefined
+  /** How long the next run waits for a handler that has timed out and has not returned (default 30,000). */
+  readonly graceMs?: number | undefined
   /**
    * Called with errors that the handler throws, and with permanent errors of the schedule itself. A failed run is
    * recorded, and is not retried.
@@ -54,7 +56,13 @@ export interface Schedule extends AsyncDisposable {
   remove(options?: CallOptions): Promise<void>
 }
 
-const optionNames: Names<ScheduleOptions> = { catchUp: true, timeoutMs: true, onError: true, onTrouble: true }
+const optionNames: Names<ScheduleOptions> = {
+  catchUp: true,
+  timeoutMs: true,
+  graceMs: true,
+  onError: true,
+  onTrouble: true,
+}
 const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
 const NO_RETRIES = 'a run is not retried; use queue.schedules, whose jobs are'
 const foreign = {
@@ -77,11 +85,12 @@ export function schedule(
 ): Schedule {
   checkLockName('schedule', name)
   checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
-  const { catchUp = 'once', timeoutMs, onError, onTrouble } = options
+  const { catchUp = 'once', timeoutMs, graceMs, onError, onTrouble } = options
   checkCatchUp(catchUp)
   if (typeof run !== 'function')
     throw new DureError('invalid', `handler must be a function; got ${described(run)}`)
   checkFailureOptions({ onError, onTrouble, timeoutMs })
+  if (graceMs !== undefined) checkDelay('graceMs', graceMs)
   const times = dueTimesOf(context, when)
   const where = `schedule ${name}`
   if (times.after(context.runtime.clock.wallMs()) === undefined) {
@@ -106,6 +115,7 @@ export function schedule(
     run,
     catchUp,
     timeoutMs,
+    graceMs,
     task,
     onError: notifyError,
     onTrouble,

@@ -69,3 +69,20 @@ test.for([undefined, { timeoutMs: 3_600_000 }])(
       expect((await dure.health()).workers).toEqual([])
     }),
 )
+
+test.for([
+  [10_000, undefined, 10],
+  [90_000, undefined, 31],
+  [90_000, 4_000, 5],
+] as const)(
+  'after a timeout, the next run waits for a handler of %i ms, up to a graceMs of %s',
+  ([runMs, graceMs, seconds]) =>
+    inVirtualTime(async ({ start, sleep, runtime }) => {
+      const starts: number[] = []
+      const run = () => starts.push(runtime.clock.monotonicMs()) === 1 && sleep(runMs)
+      for (const { dure } of [start(), start()])
+        dure.schedule('report', { everyMs: 1_000 }, run, { timeoutMs: 1_000, graceMs })
+      await sleep(40_000)
+      expect(Math.round((starts[1]! - starts[0]!) / 1_000)).toBe(seconds)
+    }),
+)

@@ -3,6 +3,7 @@ import { getMany } from '../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
+import { logOf } from '../core/monitor.ts'
 import { countThatFits } from '../queue/commit-size.ts'
 import { findJob } from '../queue/handle/find-job.ts'
 import { nextMoment } from '../queue/job-id.ts'
@@ -39,6 +40,8 @@ interface Plan {
   /** The state to store. Undefined if the schedule was deleted, or cannot be fired. */
   readonly next?: { readonly settings: Settings; readonly state: State }
   readonly job?: NewJob
+  /** The first of the occurrences that are dropped because they have expired. */
+  readonly expiredFrom?: number
   readonly error?: unknown
 }
 
@@ -50,9 +53,11 @@ interface Write {
 export function jobOf(
   runtime: BlockRuntime,
   queue: string,
-  { data, settings: { key, priority, expiresInMs } }: Definition,
+  { data, settings }: Definition,
   idempotencyKey: string | undefined,
+  expiresInMs: number | undefined = settings.expiresInMs,
 ): NewJob {
+  const { key, priority } = settings
   const captured = { data, moment: nextMoment(runtime), group: key }
   return newJob(runtime, queue, captured, { priority, expiresInMs, idempotencyKey })
 }
@@ -88,8 +93,17 @@ export async function fireSchedules(firing: Firing, timers: readonly Comparison[
   for (const timer of timersById.get(undefined) ?? [])
     writes.push({ comparisons: [], operations: [deleteOf(timer)] })
   const results = await Promise.all(commitsOf(writes).map((commit) => store.commit(commit)))
-  for (const { rows, error } of plans) if (error !== undefined) firing.onBroken(rows.id, error)
+  for (const { rows, error, expiredFrom } of plans) {
+    if (error !== undefined) firing.onBroken(rows.id, error)
+    if (expiredFrom !== undefined) logExpired(firing, jobIdOf(rows.id, expiredFrom))
+  }
   return results.every(({ committed }) => committed)
+}
+
+function logExpired({ context, queue }: Firing, id: string): void {
+  const where = `queue ${queue}`
+  const message = `${where}: the scheduled job ${id}, and any later ones that are older than expiresInMs, expired before a worker could add them`
+  logOf(context).warn({ event: 'job-expired', where, job: id }, message)
 }
 
 const deleteOf = ({ key }: Comparison): Operation => ({ kind: 'delete', key })
@@ -116,20 +130,29 @@ function advance(
   overlaps: boolean,
 ): Plan {
   const { settings } = definition
-  const { when, catchUp } = settings
+  const { catchUp, expiresInMs } = settings
   const state = occurrences.stateOf(definition, rows.state)
   const { dueAt, fired = 0, skipped = 0 } = state
   const planned = (changes: Partial<State>): Plan => ({
     rows,
     next: { settings, state: { ...state, ...changes } },
   })
-  const nowMs = runtime.clock.wallMs() - offsetOf(rows.id, settings)
+  const passing = (passedAt: number): Partial<State> => ({
+    passedAt,
+    ...occurrences.next(definition, passedAt),
+  })
+  const nowMs = Math.floor(runtime.clock.wallMs()) - offsetOf(rows.id, settings)
   if (state.isPaused || dueAt > nowMs) return planned({})
-  if (catchUp === 'never' && nowMs - dueAt > LATE_MS)
-    return planned({ dueAt: occurrences.after(when, nowMs - LATE_MS) })
-  const passed = { passedAt: dueAt, dueAt: occurrences.after(when, catchUp === 'all' ? dueAt : nowMs) }
+  if (catchUp === 'never' && nowMs - dueAt > LATE_MS) return planned(passing(nowMs - LATE_MS))
+  // The job stands for all occurrences up to this time, and expires with the last of them.
+  const untilMs = catchUp === 'all' ? dueAt : nowMs
+  const leftMs =
+    expiresInMs === undefined ? undefined : occurrences.last(definition, dueAt, untilMs) + expiresInMs - nowMs
+  if (leftMs !== undefined && leftMs < 0)
+    return { ...planned(passing(Math.ceil(nowMs - expiresInMs!) - 1)), expiredFrom: dueAt }
+  const passed = passing(untilMs)
   if (overlaps) return planned({ ...passed, skipped: skipped + 1 })
-  const job = jobOf(runtime, queue, definition, jobIdOf(rows.id, dueAt))
+  const job = jobOf(runtime, queue, definition, jobIdOf(rows.id, dueAt), leftMs)
   return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id }), job }
 }
 

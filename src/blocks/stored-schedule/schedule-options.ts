@@ -34,7 +34,7 @@ export interface PutScheduleOptions extends ScheduleWriteOptions {
   readonly priority?: number | undefined
   /** The fairness key of the jobs, as in `queue.add`. It overrides the result of the queue's `key` function. */
   readonly key?: string | undefined
-  /** A job expires unless it starts within this time after it was added. */
+  /** A job expires unless it starts within this time after its occurrence, also if no worker was running then. */
   readonly expiresInMs?: number | undefined
 }
 

@@ -5,29 +5,36 @@ import { absent } from '../../ports/key-value/version.ts'
 import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
 import {
   type Definition,
+  decodeSchedule,
   deleteRows,
   putDefinition,
   putState,
   putTimer,
+  type ScheduleRows,
+  scheduleKeys,
   stateKey,
   timerFor,
 } from './stored-schedule-rows.ts'
 
-/** A change to one stored schedule: a `put` if `definition` is set, and otherwise a `delete`. */
+/** A change to one stored schedule: a `put` if `define` is set, and otherwise a `delete`. */
 export interface ScheduleWrite {
   readonly queue: string
   readonly id: string
-  readonly definition: Definition | undefined
+  /** Returns the new definition, given the rows that it replaces. */
+  readonly define: ((rows: ScheduleRows) => Definition) | undefined
 }
 
 /**
- * Builds the commits that put or delete a schedule without reading it first. A put keeps an existing state row, so a
- * paused schedule stays paused and an overdue occurrence still fires.
+ * Builds the commits that put or delete a schedule. They do not compare the rows that they read, because workers may
+ * advance the schedule until an SQL transaction commits. A put keeps an existing state row, so a paused schedule stays
+ * paused and no occurrence repeats.
  */
-function blindCommits({ queue, id, definition }: ScheduleWrite): StagedCommit[] {
-  if (definition === undefined) return [{ operations: deleteRows(queue, id) }]
-  const { settings, firstAt } = definition
-  const state = { when: settings.when, dueAt: firstAt }
+async function commitsOf({ queue, id, define }: ScheduleWrite, read: ReadKey): Promise<StagedCommit[]> {
+  if (define === undefined) return [{ operations: deleteRows(queue, id) }]
+  const definition = define(decodeSchedule(queue, id, await Promise.all(scheduleKeys(queue, id).map(read))))
+  const { settings, firstAt, overdue } = definition
+  // If the state is absent at the commit, the earlier schedule was deleted, and its overdue occurrences with it.
+  const state = { when: settings.when, dueAt: firstAt, passedAt: overdue?.at(-1)?.untilAt }
   return [
     { operations: [putDefinition(queue, id, definition), ...putTimer(queue, timerFor(id, settings, state))] },
     {
@@ -52,7 +59,8 @@ export class ScheduleWrites implements WriteSet {
   }
 
   async toStaged(): Promise<readonly StagedCommit[]> {
-    return (await Promise.all(this.#writes)).flatMap(blindCommits)
+    const writes = await Promise.all(this.#writes)
+    return (await Promise.all(writes.map((write) => commitsOf(write, this.#read)))).flat()
   }
 
   async addTo(changes: Changes): Promise<void> {

@@ -7,6 +7,7 @@ import type {
   Comparison,
   KeyValueStore,
   Operation,
+  Stored,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
@@ -32,6 +33,13 @@ export interface Settings {
   readonly expiresInMs?: number | undefined
 }
 
+/** The occurrences of an earlier cron expression or interval, from `firstAt` up to and including `untilAt`. */
+export interface Period {
+  readonly when: string
+  readonly firstAt: number
+  readonly untilAt: number
+}
+
 export interface Definition {
   readonly settings: Settings
   /**
@@ -39,6 +47,8 @@ export interface Definition {
    * schedule's state row is missing or still refers to a previous cron expression or interval.
    */
   readonly firstAt: number
+  /** The occurrences that were due, and had not fired, when this definition was stored; the oldest first. */
+  readonly overdue?: readonly Period[] | undefined
   readonly data: Uint8Array
 }
 
@@ -49,7 +59,7 @@ export interface State {
   /** The time of the next occurrence, or `NEVER` if the schedule has no further occurrence. */
   readonly dueAt: number
   readonly isPaused?: boolean | undefined
-  /** The latest occurrence that was fired or skipped. Every future `dueAt` is after it. */
+  /** All occurrences up to this time were fired or skipped. Every future `dueAt` is after it. */
   readonly passedAt?: number | undefined
   readonly lastJobId?: string | undefined
   /** `fired` counts the occurrences that added a job. `skipped` counts those skipped because of `overlap: 'skip'`. */
@@ -79,6 +89,10 @@ export interface Timer {
 
 export const definitionKey = (queue: string, id: string): Uint8Array => rowKey(queue, 'cron', id)
 export const stateKey = (queue: string, id: string): Uint8Array => rowKey(queue, 'cron-state', id)
+export const scheduleKeys = (queue: string, id: string): Uint8Array[] => [
+  definitionKey(queue, id),
+  stateKey(queue, id),
+]
 export const timerKey = (queue: string, { id, atMs }: Timer): Uint8Array =>
   rowKey(queue, 'cron-timer', `${atMs.toString(16).padStart(TIME_DIGITS, '0')}\0${id}`)
 
@@ -110,11 +124,11 @@ export function timerFor(id: string, settings: Settings, { dueAt, isPaused }: St
 export const putDefinition = (
   queue: string,
   id: string,
-  { settings, firstAt, data }: Definition,
+  { settings, firstAt, overdue, data }: Definition,
 ): Operation => ({
   kind: 'put',
   key: definitionKey(queue, id),
-  value: concatBytes([utf8(`${JSON.stringify({ settings, firstAt })}\n`), data]),
+  value: concatBytes([utf8(`${JSON.stringify({ settings, firstAt, overdue })}\n`), data]),
 })
 
 export const putState = (queue: string, id: string, state: State): Operation => ({
@@ -128,7 +142,7 @@ export const putTimer = (queue: string, timer: Timer | undefined): Operation[] =
   timer === undefined ? [] : [{ kind: 'put', key: timerKey(queue, timer), value: new Uint8Array() }]
 
 export const deleteRows = (queue: string, id: string): Operation[] =>
-  [definitionKey(queue, id), stateKey(queue, id)].map((key) => ({ kind: 'delete', key }))
+  scheduleKeys(queue, id).map((key) => ({ kind: 'delete', key }))
 
 export const isSameDefinition = (left: Definition, right: Definition): boolean =>
   JSON.stringify(left.settings) === JSON.stringify(right.settings) && equalBytes(left.data, right.data)
@@ -141,38 +155,42 @@ export async function readSchedules(
   options?: CallOptions,
 ): Promise<ScheduleRows[]> {
   if (ids.length === 0) return []
-  const keys = ids.flatMap((id) => [definitionKey(queue, id), stateKey(queue, id)])
-  const stored = await getMany(store, keys, options)
-  return ids.map((id, index) => {
-    let error: unknown
-    const decode = <Row>(at: number, parse: (key: Uint8Array, value: Uint8Array) => Row): Row | undefined => {
-      const { value } = stored[at]!
-      try {
-        return value && parse(keys[at]!, value)
-      } catch (thrown) {
-        error = thrown
-        return undefined
-      }
+  const stored = await getMany(
+    store,
+    ids.flatMap((id) => scheduleKeys(queue, id)),
+    options,
+  )
+  return ids.map((id, at) => decodeSchedule(queue, id, stored.slice(2 * at, 2 * at + 2)))
+}
+
+/** Decodes the rows with the keys of `scheduleKeys`. */
+export function decodeSchedule(queue: string, id: string, stored: readonly Stored[]): ScheduleRows {
+  const keys = scheduleKeys(queue, id)
+  let error: unknown
+  const decode = <Row>(at: number, parse: (key: Uint8Array, value: Uint8Array) => Row): Row | undefined => {
+    const { value } = stored[at]!
+    try {
+      return value && parse(keys[at]!, value)
+    } catch (thrown) {
+      error = thrown
+      return undefined
     }
-    const [definition, state] = [decode(2 * index, decodeDefinition), decode(2 * index + 1, decodeState)]
-    const comparisons = [2 * index, 2 * index + 1].map((at) => ({
-      key: keys[at]!,
-      version: stored[at]!.version,
-    }))
-    return { id, definition, state, error, comparisons }
-  })
+  }
+  const [definition, state] = [decode(0, decodeDefinition), decode(1, decodeState)]
+  const comparisons = keys.map((key, at) => ({ key, version: stored[at]!.version }))
+  return { id, definition, state, error, comparisons }
 }
 
 const isTime = (ms: number): boolean => Number.isSafeInteger(ms) && ms >= 0
 
 function decodeDefinition(key: Uint8Array, value: Uint8Array): Definition {
   const end = value.indexOf(0x0a)
-  const { settings, firstAt } = parseRow<Definition>(
+  const { settings, firstAt, overdue } = parseRow<Definition>(
     key,
     value.subarray(0, Math.max(end, 0)),
     (row) => typeof row.settings.when === 'string' && isTime(row.settings.spreadMs) && isTime(row.firstAt),
   )
-  return { settings, firstAt, data: value.subarray(end + 1) }
+  return { settings, firstAt, overdue, data: value.subarray(end + 1) }
 }
 
 const decodeState = (key: Uint8Array, value: Uint8Array): State =>

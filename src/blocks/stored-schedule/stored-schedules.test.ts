@@ -1,9 +1,12 @@
-import { expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import type { CatchUp } from '../schedule/due-times.ts'
+import type { Tx } from '../transaction/tx.ts'
 import { definitionKey } from './stored-schedule-rows.ts'
 
 const MINUTE = 60_000
@@ -21,7 +24,7 @@ async function setUp({ start, sleep, runtime }: Processes) {
   const minutes: number[] = []
   const record = ({ id }: { readonly id: string }) =>
     void minutes.push((Date.parse(id.split('/')[1]!) - zeroMs) / MINUTE)
-  const work = () => start().dure.queue('digests').work(record)
+  const work = (options?: Parameters<typeof start>[0]) => start(options).dure.queue('digests').work(record)
   return { dure, store, queue, schedules: queue.schedules, minutes, work, zeroMs }
 }
 
@@ -210,3 +213,92 @@ test('bad input is refused and stores nothing', () =>
       await expect(call(), `call ${at}`).rejects.toMatchObject({ code: 'invalid' })
     expect(await scheduleRows(store)).toEqual([])
   }))
+
+describe.for(['directly', 'in a transaction'])('a schedule that is put %s while no worker runs', (how) => {
+  /** Each change is the minutes of an expression, or null for a deletion, and the minutes until the next change. */
+  type Change = readonly [minutes: readonly number[] | null, waitMinutes: number]
+  const [ODD, EVEN] = [
+    [1, 3, 5, 7, 9, 11],
+    [2, 4, 6, 8, 10, 12],
+  ]
+  // biome-ignore format: one case on each line
+  const cases: (readonly [string, CatchUp, readonly Change[], readonly number[]])[] = [
+    ['keeps all due occurrences', 'all', [[ODD, 5], [EVEN, 3]], [1, 3, 5, 6, 8, 10]],
+    ['keeps one job for them', 'once', [[ODD, 5], [EVEN, 3]], [1, 10]],
+    ['keeps one that is less than a minute late', 'never', [[ODD, 5], [EVEN, 0]], [5, 6]],
+    ['keeps those of every expression', 'all', [[ODD, 3], [EVEN, 3], [ODD, 1]], [1, 3, 4, 6, 7, 9]],
+    ['keeps them when a change is put again', 'all', [[[30], 0], [EVEN, 2], [EVEN, 2], [EVEN, 0]], [2, 4, 6]],
+    ['keeps them when a change is reverted', 'all', [[[30], 0], [EVEN, 4], [[30], 2]], [2, 4]],
+    ['inherits none from a deleted schedule', 'all', [[ODD, 5], [null, 0], [EVEN, 0]], [6]],
+  ]
+  test.for(cases)('%s, with catchUp %s', ([, catchUp, changes, expected]) =>
+    inVirtualTime(async (processes) => {
+      const { dure, schedules, minutes, work, zeroMs } = await setUp(processes)
+      const cronOf = (at: readonly number[]) =>
+        `${at.map((minute) => new Date(zeroMs + minute * MINUTE).getUTCMinutes())} * * * *`
+      for (const [at, waitMinutes] of changes) {
+        const change = (tx?: Tx): Promise<unknown> =>
+          at === null
+            ? schedules.delete('a', { tx })
+            : schedules.put('a', { cron: cronOf(at) }, 'x', { catchUp, tx })
+        await (how === 'directly' ? change() : dure.transact(change))
+        await processes.sleep(waitMinutes * MINUTE)
+      }
+      expect(await schedules.get('a')).toMatchObject({ when: { cron: cronOf(changes.at(-1)![0]!) } })
+      await work()
+      await processes.sleep(2 * MINUTE)
+      expect(minutes).toEqual(expected)
+    }),
+  )
+})
+
+test('a schedule that one transaction deletes and puts starts from scratch', () =>
+  inVirtualTime(async (processes) => {
+    const { dure, schedules, minutes, work } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp: 'all' })
+    await processes.sleep(3 * MINUTE)
+    await dure.transact(async (tx) => {
+      await schedules.delete('a', { tx })
+      await schedules.put('a', { cron: '* * * * *' }, 'y', { catchUp: 'all', tx })
+    })
+    await work()
+    await processes.sleep(MINUTE)
+    expect(minutes).toEqual([4])
+  }))
+
+test('repairing a malformed definition keeps the missed occurrences', () =>
+  inVirtualTime(async (processes) => {
+    const { schedules, store, minutes, work } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp: 'all' })
+    await store.put(definitionKey('digests', 'a'), utf8('junk'))
+    await processes.sleep(2 * MINUTE)
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp: 'all' })
+    await work()
+    await processes.sleep(MINUTE)
+    expect(minutes).toEqual([1, 2, 3])
+  }))
+
+test.for([
+  ['all', 90_000, [8, 9, 10], true],
+  ['all', 75_000, [9, 10], true],
+  ['once', 30_000, [1, 10], false],
+  ['once', 15_000, [10], true],
+  ['once', 5_000, [10], true],
+  ['never', 5_000, [10], true],
+] as const)(
+  'with catchUp %s, an expiresInMs of %i counts from the occurrence',
+  ([catchUp, expiresInMs, expected, isLogged]) =>
+    inVirtualTime(async (processes) => {
+      const { queue, schedules, minutes, work } = await setUp(processes)
+      const logger = recordingLogger()
+      await schedules.put('a', EACH_MINUTE, 'x', { catchUp, expiresInMs })
+      // The jobs are added 10 seconds after the ninth occurrence, and can start 10 seconds later.
+      await processes.sleep(9 * MINUTE)
+      await queue.pause()
+      await work({ logger })
+      await processes.sleep(10_000)
+      await queue.resume()
+      await processes.sleep(MINUTE)
+      expect([minutes, logger.events().includes('job-expired')]).toEqual([expected, isLogged])
+    }),
+)

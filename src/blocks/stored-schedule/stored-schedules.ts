@@ -108,8 +108,8 @@ export class StoredSchedules<Data> {
 
   /**
    * Creates or replaces a schedule. A paused schedule stays paused. If `when` is unchanged, the next occurrence is
-   * kept, so any number of processes can safely put the same schedule at startup. If `when` has changed, the next
-   * occurrence is computed from the current time.
+   * kept, so any number of processes can safely put the same schedule at startup. If `when` has changed, it applies
+   * from the current time. Occurrences that are already due still follow `catchUp`, with the new data and options.
    */
   async put(id: string, when: When, data: Data, options: PutScheduleOptions = {}): Promise<void> {
     checkScheduleId(id)
@@ -119,15 +119,20 @@ export class StoredSchedules<Data> {
     const { times, settings } = parsePutOptions(this.#context, when, options)
     validateCallOptions(call)
     const join = this.#joiner(tx, call)
-    const firstAt = Math.min(times.after(this.#context.runtime.clock.wallMs()) ?? NEVER, NEVER)
+    const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
+    const firstAt = Math.min(times.after(nowMs) ?? NEVER, NEVER)
     const capturing = this.#queue.capture(data, options)
-    const defining = capturing.then((captured) => this.#define(captured, settings, firstAt))
-    if (join !== undefined) return join(defining.then((definition) => ({ queue, id, definition })))
-    const definition = await defining
+    const defining = capturing.then((captured) => {
+      const definition = this.#define(captured, settings, firstAt)
+      return (rows: ScheduleRows): Definition => this.#occurrences.inherit(definition, rows, nowMs)
+    })
+    if (join !== undefined) return join(defining.then((define) => ({ queue, id, define })))
+    const define = await defining
     await this.#update(id, call, (rows) => {
+      const definition = define(rows)
       if (rows.error === undefined && rows.definition && isSameDefinition(rows.definition, definition))
         return []
-      const before = rows.definition && this.#occurrences.stateOf(rows.definition, rows.state)
+      const before = rows.definition ? this.#occurrences.stateOf(rows.definition, rows.state) : rows.state
       const state = this.#occurrences.stateOf(definition, before)
       return [putDefinition(queue, id, definition), ...this.#advance(rows, definition, state)]
     })
@@ -149,7 +154,7 @@ export class StoredSchedules<Data> {
     const call = this.#callOf('delete', id, options, writeNames)
     const queue = this.#queue.name
     const join = this.#joiner(options.tx, call)
-    if (join !== undefined) return join(Promise.resolve({ queue, id, definition: undefined }))
+    if (join !== undefined) return join(Promise.resolve({ queue, id, define: undefined }))
     const exists = ({ definition, error }: ScheduleRows): boolean => (definition ?? error) !== undefined
     const remove = (rows: ScheduleRows): Operation[] =>
       exists(rows) ? [...deleteRows(queue, id), ...this.#deleteTimer(rows)] : []
@@ -258,9 +263,9 @@ export class StoredSchedules<Data> {
       const definition = this.#require(rows)
       const state = this.#occurrences.stateOf(definition, rows.state)
       if ((state.isPaused ?? false) === isPaused) return []
-      const fromMs = Math.max(this.#context.runtime.clock.wallMs(), state.passedAt ?? 0)
-      const dueAt = this.#occurrences.after(state.when, fromMs)
-      return this.#advance(rows, definition, { ...state, isPaused, dueAt })
+      const passedAt = Math.max(this.#context.runtime.clock.wallMs(), state.passedAt ?? 0)
+      const next = this.#occurrences.next(definition, passedAt)
+      return this.#advance(rows, definition, { ...state, ...next, isPaused, passedAt })
     })
   }
 
@@ -319,7 +324,7 @@ export class StoredSchedules<Data> {
       ...{
         id,
         ...definition.settings,
-        when: whenOf(state.when),
+        when: whenOf(definition.settings.when),
         data: await this.#queue.read(definition.data),
       },
       ...{ isPaused, nextAt: timer && dateOf(timer.atMs), lastJobId, fired, skipped },
