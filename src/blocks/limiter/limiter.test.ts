@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -116,3 +117,25 @@ test('bad input is refused, and a malformed row affects only its key', () =>
     await expect(api.take('b')).rejects.toMatchObject({ code: 'corrupt' })
     expect((await api.take('a')).remaining).toBe(2)
   }))
+
+test.for(['directly', 'in a transaction'])(
+  'a clock that is an hour ahead does not block a process that takes %s',
+  (how) =>
+    inVirtualTime(async ({ start, sleep, runtime }) => {
+      const clock = { ...runtime.clock, wallMs: () => runtime.clock.wallMs() + 3_600_000 }
+      const ahead = new Dure(start().store, { ...runtime, clock }).limiter('api', RATE)
+      const { dure } = start()
+      const api = dure.limiter('api', RATE)
+      const take = () => (how === 'directly' ? api.take('a') : dure.transact((tx) => api.take('a', { tx })))
+      await ahead.take('a')
+      const allowedAt: number[] = []
+      for (let second = 0; second < 180; second += 7) {
+        const { isAllowed, retryAfterMs } = await take()
+        if (isAllowed) allowedAt.push(second)
+        expect(retryAfterMs).toBeLessThanOrEqual(RATE.perMs)
+        await sleep(7_000)
+      }
+      expect(allowedAt).toEqual([0, 7, 63, 70, 77, 126, 133, 140])
+      expect((await ahead.take('a')).isAllowed).toBe(false)
+    }),
+)

@@ -121,11 +121,12 @@ export class Limiter {
   }
 
   #takeIn(tx: Tx, key: string, cost: number): Promise<Allowance> {
-    const { store, runtime } = this.#dependencies.context
+    const { store } = this.#dependencies.context
+    const row = usageKey(this.name, key)
     const attempt = joinAttempt(tx, { kind: 'limiter', name: this.name, store })
     return attempt.updateRow(`${LIMITERS}\0${this.name}`, key, (value) => {
-      const nowMs = runtime.clock.wallMs()
-      const before = usageOf(usageKey(this.name, key), value)
+      const before = usageOf(row, value)
+      const nowMs = this.#dependencies.takes.clock.nowMs(row, before)
       const { allowance, usage } = decide(before, this.#rate, cost, nowMs)
       return { result: allowance, put: usage === before ? undefined : encodeUsage(usage, this.#rate, nowMs) }
     })

@@ -6,6 +6,7 @@ import { aborted, type BlockContext, backoffTimers, pause } from '../core/block-
 import { collectCurrentTick } from '../core/scheduling.ts'
 import { encodeUsage, usageOf } from './limiter-rows.ts'
 import { type Allowance, decide, type Rate } from './sliding-window.ts'
+import { UsageClock } from './usage-clock.ts'
 
 const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 2, maxMs: 50, jitter: 'full' }
@@ -25,12 +26,14 @@ interface Take {
  * meanwhile are decided together, in arrival order, with one read and one compare-and-set.
  */
 export class TakeBatcher {
+  readonly clock: UsageClock
   readonly #context: BlockContext
   /** For each key that is being processed, the `take` calls that still wait for their result. */
   readonly #waiting = new Map<string, Set<Take>>()
 
   constructor(context: BlockContext) {
     this.#context = context
+    this.clock = new UsageClock(context.runtime)
   }
 
   take(key: Uint8Array, rate: Rate, cost: number, options: CallOptions): Promise<Allowance> {
@@ -104,8 +107,8 @@ export class TakeBatcher {
       timeoutMs: Math.max(1, Math.ceil(deadlineMs - runtime.clock.monotonicMs())),
     })
     const { value, version } = await store.get(key, call())
-    const nowMs = runtime.clock.wallMs()
     let usage = usageOf(key, value)
+    const nowMs = this.clock.nowMs(key, usage)
     let rate: Rate | undefined
     const decided: (readonly [Take, Allowance])[] = []
     for (const take of batch.filter((each) => waiting.has(each))) {
