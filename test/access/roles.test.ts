@@ -83,7 +83,7 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
   async 'writer:+topic/orders'(dure) {
     const orders = dure.topic('orders')
     await orders.forget('billing')
-    expect(await orders.trim({ upTo: (await orders.publish(4, { idempotencyKey: 'l' })).cursor })).toBe(3)
+    expect(await orders.trim({ upTo: (await orders.publish(4, { idempotencyKey: 'l' })).cursor })).toBe(4)
     await consumes(orders)
   },
   async 'writer:+outbox/*'() {

@@ -27,7 +27,12 @@ export function topicSuite(client: () => Dure): void {
       })
     }
     await topic.publish(1)
-    await using _member = await topic.subscribe('g', handle, { timeoutMs: 300, backoffMs: 0, attempts: 100 })
+    await using _member = await topic.subscribe('g', handle, {
+      timeoutMs: 300,
+      graceMs: 0,
+      backoffMs: 0,
+      attempts: 100,
+    })
     expect(await refusals.promise).toEqual(['lease-lost', 'lease-lost'])
     await eventually(async () => (await collect(effects.list())).map(({ key }) => key)).toEqual(['retry'])
   })

@@ -39,7 +39,7 @@ describe.runIf(requirePostgres())('topics on PostgreSQL', PATIENT, () => {
       return never()
     }
     await topic.publish(1)
-    const member = await topic.subscribe('g', handle, { timeoutMs: 1_000, backoffMs: 0 })
+    const member = await topic.subscribe('g', handle, { timeoutMs: 1_000, graceMs: 0, backoffMs: 0 })
     await Promise.all([staged.promise, retried.promise])
     await expect(tx.query('commit')).rejects.toThrow()
     expect((await tx.query('select * from charges')).rows).toEqual([])

@@ -16,6 +16,7 @@ const notWritten: Readonly<Record<string, string>> = {
   '+service': 'a registration, which ends with its process',
   '+request': 'needs an HTTP framework',
   '+retention': 'carried out by the server process',
+  '+keep': 'exists only until the events of a topic have expired',
   '+database': 'needs SQL databases',
   '+shards': 'needs SQL databases',
   '+two-phase': 'needs SQL databases',

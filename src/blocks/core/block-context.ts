@@ -63,6 +63,10 @@ export const pollTimers = (runtime: BlockRuntime, dueInMs = Number.POSITIVE_INFI
     ? runtime
     : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs) }
 
+/** The timers for periodic cleanup, which must not keep the process alive. A virtual clock may delay them until `dueInMs`. */
+export const housekeepingTimers = (runtime: BlockRuntime, dueInMs: number): Timers =>
+  runtime.statisticsTimer === undefined ? pollTimers(runtime, dueInMs) : { timer: runtime.statisticsTimer }
+
 /** The timers for a wait that is only an optimization. See `BlockRuntime.backoffTimer`. */
 export const backoffTimers = (runtime: BlockRuntime): Timers =>
   runtime.backoffTimer === undefined ? runtime : { timer: runtime.backoffTimer }

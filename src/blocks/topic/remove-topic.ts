@@ -7,11 +7,14 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasCode } from '../core/classify-error.ts'
+import { rangeOfRow } from '../core/rows/await-row.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { keepKey } from './abandoned-topics.ts'
 import { deleteSchema } from './async-api/event-schema.ts'
 import { checkNoMembers, deleteGroup } from './group/forget-group.ts'
 import { GroupRows } from './group/group-rows.ts'
 import { outboxDeadLetterRange } from './outbox-dead-letters.ts'
+import { stopRetention } from './retention.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -51,10 +54,13 @@ export async function removeTopic(
   }
   await deleteRange(store, prefixRange(utf8(`+published\0${topic}\0`)), options)
   const hadRefused =
-    log instanceof StoredEventLog ? false : await deleteOutboxDeadLetters(store, topic, options)
+    log instanceof StoredEventLog
+      ? false
+      : await deleteIfAllowed(store, outboxDeadLetterRange(topic), options)
+  stopRetention(store, topic)
+  await deleteIfAllowed(store, rangeOfRow(keepKey(topic)), options)
   await deleteSchema(store, topic, options)
-  if (log instanceof StoredEventLog) await log.clear(topic, options)
-  else if (countBetween(start, end) > 0) await log.trim(topic, end, options)
+  if (countBetween(start, end) > 0) await log.trim(topic, end, options)
   return groups.length > 0 || hadRefused || countBetween(start, end) > 0
 }
 
@@ -73,16 +79,16 @@ async function checkCanTrim(log: EventLog, topic: string): Promise<void> {
   )
 }
 
-/** Deletes the topic's outbox dead letters, and returns whether there were any. */
-async function deleteOutboxDeadLetters(
+/** Like `deleteRange`, for rows that the user may lack access to. */
+async function deleteIfAllowed(
   store: KeyValueStore,
-  topic: string,
+  range: KeyRange,
   options: CallOptions,
 ): Promise<boolean> {
   try {
-    return await deleteRange(store, outboxDeadLetterRange(topic), options)
+    return await deleteRange(store, range, options)
   } catch (error) {
-    // A user who may remove a topic may lack access to the outbox. Its dead letters are then left in place.
+    // A user who may remove a topic may lack access to the outbox, and on nodes of an earlier release to `+keep`.
     if (!hasCode(error, 'forbidden')) throw error
     return false
   }

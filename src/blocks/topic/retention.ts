@@ -1,9 +1,12 @@
 import { described } from '../../foundation/described.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { Timer } from '../../runtime/runtime.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { housekeepingTimers } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { logOf } from '../core/monitor.ts'
+import { startSweeps, storeKeepRow } from './abandoned-topics.ts'
 import { requestOffsets, requestTrim } from './retention-requests.ts'
 import type { TopicContext } from './topic-context.ts'
 import { trimTopic } from './trim.ts'
@@ -17,10 +20,18 @@ const INTERVAL_MS_MAX = 60 * 60_000
  * to the audit log.
  */
 const FORBIDDEN_DELAY_MS = 60_000
+/** A publisher renews the stored `keepMs` of a topic at most this often. */
+const RENEWAL_MS_MIN = 60_000
 
+/** The state of a topic whose events this process still has to remove. */
 interface RetentionState {
   readonly task: BackgroundTask
   nextAtMs: number
+  timer?: Timer
+  /** The wall time at which this process last published to the topic, or polled as a subscriber. */
+  usedAtMs: number
+  /** The wall time up to which the stored `keepMs` covers new events. */
+  storedUntilMs: number
   /** Whether this process asks the cluster's leader node to trim the topic, because its own user may not. */
   delegatesToLeader: boolean
 }
@@ -31,6 +42,16 @@ interface RetentionState {
  */
 const statesByStore = new WeakMap<KeyValueStore, Map<string, RetentionState>>()
 
+/** Stops the trims of one topic in this process, or those of all topics. */
+export function stopRetention(store: KeyValueStore, topic?: string): void {
+  const states = statesByStore.get(store)
+  for (const [name, { timer }] of states ?? []) {
+    if (topic !== undefined && !name.startsWith(`${topic} `)) continue
+    timer?.cancel()
+    states!.delete(name)
+  }
+}
+
 /**
  * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an
  * election: a repeated trim only costs a few reads. A process with only the role `publisher` asks the cluster's leader
@@ -40,7 +61,8 @@ export class Retention {
   readonly #context: TopicContext
   readonly #topic: string
   readonly #keepMs: number
-  readonly #state: RetentionState
+  readonly #name: string
+  readonly #states: Map<string, RetentionState>
 
   constructor(context: TopicContext, topic: string, keepMs: number) {
     if (!(Number.isFinite(keepMs) && keepMs > 0))
@@ -48,14 +70,10 @@ export class Retention {
     this.#context = context
     this.#topic = topic
     this.#keepMs = keepMs
-    const all = statesByStore.get(context.store) ?? new Map<string, RetentionState>()
-    const name = `${topic} ${keepMs}`
-    this.#state = all.get(name) ?? {
-      task: new BackgroundTask(context, { where: `topic ${topic}`, action: 'remove old events' }),
-      nextAtMs: Number.NEGATIVE_INFINITY,
-      delegatesToLeader: false,
-    }
-    statesByStore.set(context.store, all.set(name, this.#state))
+    this.#name = `${topic} ${keepMs}`
+    if (!statesByStore.has(context.store)) startSweeps(context, () => stopRetention(context.store))
+    this.#states = statesByStore.get(context.store) ?? new Map()
+    statesByStore.set(context.store, this.#states)
   }
 
   /** How often an idle subscriber calls `trimIfDue`, so that a trim is late by only a fraction of its interval. */
@@ -67,40 +85,76 @@ export class Retention {
     return Math.min(Math.max(this.#keepMs * INTERVAL_FRACTION, INTERVAL_MS_MIN), INTERVAL_MS_MAX)
   }
 
+  get #isInStore(): boolean {
+    return this.#context.log.guarantees.engine === this.#context.store.guarantees.engine
+  }
+
   /** Starts a trim in the background if one is due. It is cheap enough to call for each event. */
   trimIfDue(): void {
-    if (this.#context.runtime.clock.monotonicMs() >= this.#state.nextAtMs) void this.#run()
+    const { clock } = this.#context.runtime
+    const state = this.#states.get(this.#name) ?? {
+      task: new BackgroundTask(this.#context, { where: `topic ${this.#topic}`, action: 'remove old events' }),
+      nextAtMs: Number.NEGATIVE_INFINITY,
+      usedAtMs: 0,
+      storedUntilMs: 0,
+      delegatesToLeader: false,
+    }
+    this.#states.set(this.#name, state)
+    state.usedAtMs = clock.wallMs()
+    if (clock.monotonicMs() >= state.nextAtMs) void this.#run(state)
   }
 
-  async #run(): Promise<void> {
-    const state = this.#state
-    const startMs = this.#context.runtime.clock.monotonicMs()
+  /** Like `trimIfDue`, and also stores `keepMs`, in case this process exits before its event has expired. */
+  published(): void {
+    this.trimIfDue()
+    const state = this.#states.get(this.#name)!
+    if (state.usedAtMs < state.storedUntilMs || !this.#isInStore) return
+    const untilMs = state.usedAtMs + Math.max(this.#intervalMs, RENEWAL_MS_MIN)
+    state.storedUntilMs = untilMs
+    storeKeepRow(this.#context.store, this.#topic, { keepMs: this.#keepMs, untilMs }).catch(
+      (error: unknown) => {
+        // Nodes of an earlier release refuse the row. If the user lacks the role, the publish itself fails.
+        if (!hasCode(error, 'forbidden')) state.storedUntilMs = state.usedAtMs + state.task.failed(error)
+      },
+    )
+  }
+
+  /** Trims now, and then at intervals until the events from before the last use have expired. */
+  async #run(state: RetentionState): Promise<void> {
+    const { runtime } = this.#context
+    const startMs = runtime.clock.monotonicMs()
+    const { usedAtMs } = state
+    const idleMs = runtime.clock.wallMs() - usedAtMs
     let delayMs = this.#intervalMs
     state.nextAtMs = Number.POSITIVE_INFINITY
+    state.timer?.cancel()
     try {
-      await this.#trim()
+      // Events from after the last use are left to their own publishers, which may have another `keepMs`.
+      await this.#trim(state, Math.max(this.#keepMs, idleMs - 1))
       state.task.succeeded()
     } catch (error) {
+      if (hasCode(error, 'closed')) return stopRetention(this.#context.store)
       const isForbidden = hasCode(error, 'forbidden')
-      if (isForbidden) this.#logForbidden(error)
+      if (isForbidden) this.#logForbidden(state, error)
       delayMs = Math.max(delayMs, isForbidden ? FORBIDDEN_DELAY_MS : state.task.failed(error))
-    } finally {
-      state.nextAtMs = startMs + delayMs
     }
+    state.nextAtMs = startMs + delayMs
+    if (this.#states.get(this.#name) !== state) return
+    if (idleMs > this.#keepMs && state.usedAtMs === usedAtMs) this.#states.delete(this.#name)
+    else state.timer = housekeepingTimers(runtime, delayMs).timer(delayMs, () => void this.#run(state))
   }
 
-  async #trim(): Promise<void> {
-    const [context, topic, options] = [this.#context, this.#topic, { olderThanMs: this.#keepMs }]
-    if (!this.#state.delegatesToLeader) {
+  async #trim(state: RetentionState, olderThanMs: number): Promise<void> {
+    const [context, topic, options] = [this.#context, this.#topic, { olderThanMs }]
+    if (!state.delegatesToLeader) {
       try {
         return void (await trimTopic(context, topic, options))
       } catch (error) {
         if (!hasCode(error, 'forbidden')) throw error
-        this.#state.delegatesToLeader = true
+        state.delegatesToLeader = true
       }
     }
-    const isInStore = context.log.guarantees.engine === context.store.guarantees.engine
-    if (isInStore) await requestTrim(context, topic, this.#keepMs)
+    if (this.#isInStore) await requestTrim(context, topic, olderThanMs)
     else await trimTopic(context, topic, options, (end) => requestOffsets(context, topic, end))
   }
 
@@ -108,8 +162,8 @@ export class Retention {
    * Logs that `keepMs` has no effect because the user lacks the role. It is only a warning, because consumers often
    * share a topic's definition, including `keepMs`, with its publishers.
    */
-  #logForbidden(err: unknown): void {
-    this.#state.delegatesToLeader = false
+  #logForbidden(state: RetentionState, err: unknown): void {
+    state.delegatesToLeader = false
     const where = `topic ${this.#topic}`
     logOf(this.#context).warnOnce(
       { event: 'retention-refused', where, err },

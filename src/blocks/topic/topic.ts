@@ -19,6 +19,7 @@ import { checkWriteAccess } from '../core/check-write-access.ts'
 import {
   type AfterError,
   type BackoffMs,
+  checkDelay,
   checkFailureOptions,
   DEFAULT_ATTEMPTS,
 } from '../core/failure-policy.ts'
@@ -89,6 +90,8 @@ export interface SubscribeOptions<Data> {
    * with a `timeout` error, and the handler can no longer confirm the event or write with `{ holding: event }`.
    */
   readonly timeoutMs?: number | undefined
+  /** How long a handler that has timed out and has not returned keeps its key and counts toward `concurrency` (default 30,000). */
+  readonly graceMs?: number | undefined
   /** The delay before a retry: milliseconds, or a function of the number of the attempt that has failed. */
   readonly backoffMs?: BackoffMs | undefined
   /**
@@ -121,6 +124,7 @@ const subscribeNames: Names<SubscribeOptions<unknown>> = {
   concurrency: true,
   attempts: true,
   timeoutMs: true,
+  graceMs: true,
   backoffMs: true,
   outageMs: true,
   from: true,
@@ -272,13 +276,14 @@ export class Topic<Data> {
       foreign: foreignSubscribeOptions,
     })
     const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, from = 'start', onError } = options
-    const { outageMs, onTrouble, timeoutMs, backoffMs } = options
+    const { outageMs, onTrouble, timeoutMs, graceMs, backoffMs } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
         refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
       }
     }
     checkFailureOptions(options)
+    if (graceMs !== undefined) checkDelay('graceMs', graceMs)
     if (from !== 'start' && from !== 'now')
       refuseArgument(`from is ${described(from)}`, "use 'start' or 'now'")
     const context = this.#context
@@ -293,7 +298,9 @@ export class Topic<Data> {
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
     return new GroupMember(this.#context, {
       ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
-      ...{ timeoutMs, backoffMs },
+      timeoutMs,
+      graceMs,
+      backoffMs,
       onPoll: () => this.#applyRetention(),
       stablePollMsMax: this.#retention?.checkIntervalMs,
     })
@@ -424,12 +431,13 @@ export class Topic<Data> {
   }
 
   async #createEvent(data: Data): Promise<NewEvent> {
-    this.#applyRetention()
+    this.#checkRetention()
     const { schema } = this.#codec
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
     const metadata = { id, timeMs: clock.wallMs() }
+    this.#retention?.published()
     const trace = currentTraceParent()
     const keyOf = this.#keyOf
     if (keyOf === undefined || schema === undefined) {

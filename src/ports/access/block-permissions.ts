@@ -9,8 +9,9 @@ export const publisherOf = (topic: string): readonly Permission[] => [
   rowsOf('+topic', `+${topic}`, 'append'),
   // A publisher writes the topic's idempotency keys and its schema.
   rowsOf('+published', topic, 'write'),
-  // A publisher writes this row to ask the cluster's leader to enforce the topic's retention time (`keepMs`).
+  // A publisher writes these rows to ask the cluster's leader to enforce the topic's retention time (`keepMs`).
   rowsOf('+retention', topic, 'write'),
+  rowsOf('+keep', topic, 'write'),
 ]
 
 export const consumerOf = (topic: string): readonly Permission[] => [
@@ -27,7 +28,7 @@ export function blockPermissions(space: string, name: string, access: Access): r
 }
 
 const dependencies: Readonly<Record<string, (name: string, access: Access) => readonly Permission[]>> = {
-  '+topic': (name, access) => ['+group', '+published'].map((space) => rowsOf(space, name, access)),
+  '+topic': (name, access) => ['+group', '+published', '+keep'].map((space) => rowsOf(space, name, access)),
   '+outbox': (name, access) => [
     rowsOf('+topic', `+${name}`, access),
     // Only the wildcard role (`+outbox/*`) may run for election as the outbox relay, because the elected relay

@@ -23,6 +23,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
       return isWrite ? block(space) : `consumer:${name}`
     case '+published':
     case '+retention':
+    case '+keep':
       return `publisher:${name}`
     case '+group':
       return `consumer:${name}`

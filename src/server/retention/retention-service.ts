@@ -1,3 +1,4 @@
+import { SWEEP_INTERVAL_MS, sweepTopics } from '../../blocks/topic/abandoned-topics.ts'
 import { retentionRequests, serveRetentionRequest } from '../../blocks/topic/retention-requests.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { text } from '../../foundation/bytes.ts'
@@ -27,6 +28,7 @@ export class RetentionService {
   readonly #dependencies: RetentionDependencies
   readonly #running = new Set<string>()
   readonly #timer = setInterval(() => void this.#poll(), POLL_MS).unref()
+  readonly #sweepTimer = setInterval(() => this.#sweep(), SWEEP_INTERVAL_MS).unref()
   #isPolling = false
   #isClosed = false
 
@@ -41,6 +43,13 @@ export class RetentionService {
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
+    clearInterval(this.#sweepTimer)
+  }
+
+  #sweep(): void {
+    const { store, isLeading } = this.#dependencies
+    if (isLeading())
+      sweepTopics({ store, runtime: nodeTime }).catch((error: unknown) => this.#warn({ error }))
   }
 
   async #poll(): Promise<void> {

@@ -33,6 +33,7 @@ export interface HandlerOptions<Data> {
   readonly attempts: number
   readonly outageMs: number | undefined
   readonly timeoutMs: number | undefined
+  readonly graceMs: number | undefined
   readonly backoffMs: BackoffMs | undefined
   readonly onError: ((error: unknown, event: Event<Data>) => unknown) | undefined
 }
@@ -139,7 +140,7 @@ export class Delivery<Data> {
       return this.#deadLetter(error)
     }
     if (slot.handlerSignal.aborted) return this.#repeatUncounted()
-    const run = new HandlerRun(this.#context, this.#options.rows.where, slot.signal)
+    const run = new HandlerRun(this.#context, this.#options.rows.where, slot.handlerSignal)
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
     try {
@@ -150,8 +151,11 @@ export class Delivery<Data> {
       if (run.interruption?.code === 'closed')
         return this.#isConfirmed ? this.#done(true) : this.#repeatUncounted()
       if (run.interruption !== undefined) await this.#fence(attempt)
-      if (!this.#isConfirmed) return this.#failed(error, event, attempt)
+      if (!this.#isConfirmed) return await this.#failed(error, event, attempt)
       this.#reportAfterConfirm(error)
+    } finally {
+      // A handler that has timed out keeps its key and counts toward `concurrency` while it may still have effects.
+      if (run.isRunning) await run.stopped(this.#options.graceMs)
     }
     this.#options.succeeded()
     // The handler may have confirmed the event in its own SQL transaction, whose outcome Dure does not see, so look for

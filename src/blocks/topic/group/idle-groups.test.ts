@@ -60,5 +60,5 @@ test('idle groups apply a short keepMs on time', () =>
     await topic.subscribe('payment', () => {})
     for (const event of ['old', 'last']) await topic.publish(event)
     await sleep(16_000)
-    expect(await collect(topic.read({ follow: false }))).toMatchObject([{ data: 'last' }])
+    expect(await collect(topic.read({ follow: false }))).toEqual([])
   }))

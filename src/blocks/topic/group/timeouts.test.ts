@@ -14,7 +14,7 @@ test('a handler that hangs uses up its attempts, and frees its key', () =>
     const events: Event<string>[] = []
     const handle = (event: Event<string>) =>
       events.push(event) && event.data === 'hangs' ? never() : undefined
-    await topic.subscribe('g', handle, { timeoutMs: 500, attempts: 2 })
+    await topic.subscribe('g', handle, { timeoutMs: 500, graceMs: 1_000, attempts: 2 })
     for (const data of ['hangs', 'next']) await topic.publish(data)
     await eventually(
       async () => events.map(({ data, attempt }) => data + attempt),
@@ -52,7 +52,7 @@ test.each(['confirm', 'holding'])(
         await dure.transact((tx) => tx.put(effects, 'retry', event.attempt), { holding: event })
       }
       await topic.publish(1)
-      await topic.subscribe('g', handle, { timeoutMs: 500 })
+      await topic.subscribe('g', handle, { timeoutMs: 500, graceMs: 0 })
       expect(await refused.promise).toMatchObject({ code: 'lease-lost' })
       await eventually(async () => (await effects.get('retry')).value, 2)
       expect((await effects.get('late')).exists).toBe(false)
@@ -71,7 +71,7 @@ test('a timeout does not disturb the other events, and does not repeat an event 
     })
     await topic.subscribe('g', handle, { timeoutMs: 500, concurrency: 60, attempts: 1 })
     for (let i = 0; i < 60; i++) await Promise.all([topic.publish(i), sleep(10)])
-    await sleep(5_000)
+    await sleep(35_000)
     expect(handle).toHaveBeenCalledTimes(60)
     expect(await topic.groups()).toMatchObject([{ events: 0, deadLetters: 20 }])
   }))
@@ -120,7 +120,7 @@ test('the next member keeps to a delay that onError has chosen', () =>
     expect(attempts).toEqual([2])
   }))
 
-test.each([{ timeoutMs: 0 }, { timeoutMs: '5' }, { backoffMs: -1 }])(
+test.each([{ timeoutMs: 0 }, { timeoutMs: '5' }, { backoffMs: -1 }, { graceMs: -1 }])(
   '%o is refused, and creates no group',
   (options) =>
     inVirtualTime(async ({ start }) => {
@@ -131,3 +131,57 @@ test.each([{ timeoutMs: 0 }, { timeoutMs: '5' }, { backoffMs: -1 }])(
       expect(await topic.groups()).toEqual([])
     }),
 )
+
+test.for([
+  ['its key', 10_000, { concurrency: 2 }, 10],
+  ['another key', 10_000, {}, 10],
+  ['its key', 90_000, {}, 31],
+  ['its key', 90_000, { graceMs: 4_000 }, 5],
+] as const)(
+  'after a timeout, an event of %s waits for a handler of %i ms, with %o',
+  ([key, runMs, options, seconds]) =>
+    inVirtualTime(async ({ start, sleep, runtime }) => {
+      const topic = start().dure.topic<string>('t', { key: (data) => data })
+      const starts: number[] = []
+      const handle = () => starts.push(runtime.clock.monotonicMs()) === 1 && sleep(runMs)
+      for (const data of ['its key', key]) await topic.publish(data)
+      await topic.subscribe('g', handle, { timeoutMs: 1_000, attempts: 1, ...options })
+      await sleep(40_000)
+      expect(Math.round((starts[1]! - starts[0]!) / 1_000)).toBe(seconds)
+    }),
+)
+
+test('the timeout of close ends the grace period', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const topic = start().dure.topic('t')
+    await topic.publish(1)
+    const first = await topic.subscribe('g', never, { timeoutMs: 500 })
+    await sleep(2_000)
+    await first.close({ timeoutMs: 100 })
+    const attempts: number[] = []
+    await topic.subscribe('g', ({ attempt }) => attempts.push(attempt))
+    await sleep(3_000)
+    expect(attempts).toEqual([2])
+  }))
+
+test('an event that crashes its consumers makes no dead letters of its neighbours', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const topic = start().dure.topic<string>('t')
+    for (const data of ['a', 'crashes', 'b']) await topic.publish(data)
+    const options = { concurrency: 3, attempts: 1 }
+    let crashes = 0
+    for (let count = 0; count < 3; count++) {
+      const { dure, kill } = start()
+      const crash = async ({ data }: Event<unknown>) => {
+        await sleep(100)
+        if (data === 'crashes' && ++crashes) kill()
+        await never()
+      }
+      await dure.topic('t').subscribe('g', crash, options)
+      await sleep(20_000)
+    }
+    const handled: string[] = []
+    await topic.subscribe('g', ({ data }) => handled.push(data), options)
+    await sleep(20_000)
+    expect([crashes, handled.sort()]).toEqual([3, ['a', 'b', 'crashes']])
+  }))

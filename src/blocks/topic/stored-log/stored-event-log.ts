@@ -219,10 +219,18 @@ export class StoredEventLog implements EventLog {
     return { start: [first.first], end: [last.last] }
   }
 
-  async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {
-    const { end } = await this.extent(topic, options)
-    // The last row is kept, because it records the end offset of the log.
-    await this.#deleteRowsUpTo(topic, Math.min(before[0] ?? 0, end[0]! - 1), options)
+  /** The last row is emptied instead of deleted, because its key records the end offset of the log. */
+  async trim(topic: string, [before = 0]: LogPosition, options?: CallOptions): Promise<void> {
+    const end = (await this.extent(topic, options)).end[0]!
+    // Delete the earlier rows before emptying the last one, so that the remaining events never have a gap.
+    await this.#deleteRowsUpTo(topic, Math.min(before, end - 1), options)
+    if (before < end) return
+    const key = numberedKey(sequenceOf(topic), end)
+    const { value, version } = await this.#store.get(key, options)
+    if (value === undefined || isEmptyBatch(value)) return
+    // If the comparison fails, another trim has emptied or deleted the row.
+    const operations = [{ kind: 'put', key, value: encodeBatch([]) } as const]
+    await this.#store.commit({ comparisons: [{ key, version }], operations }, options)
   }
 
   async #deleteRowsUpTo(topic: string, to: number, options?: CallOptions): Promise<void> {
@@ -237,19 +245,7 @@ export class StoredEventLog implements EventLog {
     } while (keys.length === limits.commitOperationsMax)
   }
 
-  /**
-   * Deletes all current events of a topic. Offsets cannot be reset, so the last row is emptied instead of deleted: its
-   * key records the log's end offset.
-   */
-  async clear(topic: string, options?: CallOptions): Promise<void> {
-    const { start, end } = await this.extent(topic, options)
-    if (start[0] === end[0]) return
-    // Delete the earlier rows before emptying the last one, so that the remaining events never have a gap.
-    await this.#deleteRowsUpTo(topic, end[0]! - 1, options)
-    await this.#store.put(numberedKey(sequenceOf(topic), end[0]!), encodeBatch([]), options)
-  }
-
-  /** Whether the topic has no rows, or only the empty batch that `clear` leaves to record the end offset. */
+  /** Whether the topic has no rows, or only the empty batch that `trim` leaves to record the end offset. */
   async isCleared(topic: string, options?: CallOptions): Promise<boolean> {
     const newestFirst = { ...this.#readOptions, ...options, reverse: true, limit: 1 }
     for await (const { value } of this.#store.range(rangeFrom(topic, 0), newestFirst))

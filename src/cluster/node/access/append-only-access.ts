@@ -103,7 +103,9 @@ function numberCommittedAt(
   let [low, high] = [1, last === undefined ? 1 : numberOfKey(last.key)]
   while (low < high) {
     const middle = Math.floor((low + high) / 2)
-    if ((rowFrom(middle)?.version ?? version) < version) low = middle + 1
+    const row = rowFrom(middle)
+    // A row that a trim has emptied is the first one, but its version may be newer than that of the next.
+    if (row !== undefined && (row.version < version || eventIdsIn(row.value).length === 0)) low = middle + 1
     else high = middle
   }
   const row = rowFrom(low)

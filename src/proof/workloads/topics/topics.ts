@@ -148,6 +148,8 @@ class Member {
       concurrency: 4,
       attempts: 1_000,
       timeoutMs: TIMEOUT_MS,
+      // Without a grace period, a handler that has timed out overlaps with its retry, which tests the fence.
+      graceMs: 0,
       onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined

@@ -1,0 +1,85 @@
+import { expect, test, vi } from 'vitest'
+import { utf8 } from '../../foundation/bytes.ts'
+import { testDure } from '../../proof/application/test-dure.ts'
+import { collect } from '../../proof/workloads/testing/collect.ts'
+import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { keepKey } from './abandoned-topics.ts'
+
+const MINUTE = 60_000
+const HOUR = 60 * MINUTE
+
+test('a quiet topic loses all its events after keepMs, then costs nothing, and continues its offsets', async () => {
+  await using dure = await testDure()
+  const tokens = dure.topic('tokens', { keepMs: MINUTE })
+  await tokens.publish('a')
+  await dure.advance(30_000)
+  await dure.transact((tx) => tx.publish(tokens, 'b'))
+  await dure.advance(40_000)
+  expect(await dure.published(tokens)).toEqual(['b'])
+  await dure.advance(30_000)
+  expect(await dure.published(tokens)).toEqual([])
+  await dure.advance(3 * HOUR)
+  expect((await dure.store.get(keepKey('tokens'))).exists).toBe(false)
+  const range = vi.spyOn(dure.store, 'range')
+  await dure.advance(100 * HOUR)
+  expect(range).not.toHaveBeenCalled()
+  expect(await tokens.publish('c')).toEqual({ cursor: '3' })
+  await dure.advance(2 * MINUTE)
+  expect(await dure.published(tokens)).toEqual([])
+})
+
+test('a topic does not inherit the keepMs of a removed topic with its name', async () => {
+  await using dure = await testDure()
+  await dure.topic('t', { keepMs: MINUTE }).publish('old')
+  await dure.topic('t').remove()
+  await dure.topic('t').publish('new')
+  await dure.advance(3 * HOUR)
+  expect(await dure.published(dure.topic('t'))).toEqual(['new'])
+})
+
+/** One process publishes with `keepMs` and exits. Another one opens only a different topic with `keepMs`. */
+async function abandon({ start }: Processes) {
+  const logger = recordingLogger()
+  const [first, { dure }] = [start(), start({ logger })]
+  await first.dure.topic('run-1', { keepMs: 2 * HOUR }).publish('a')
+  await first.dure.close()
+  dure.topic('run-2', { keepMs: MINUTE })
+  const topic = dure.topic('run-1')
+  const events = async () => (await collect(topic.read({ follow: false }))).map(({ data }) => data)
+  return { dure, topic, events, logger }
+}
+
+test('another process removes the events of a publisher that has exited, despite a malformed row', () =>
+  inVirtualTime(async (processes) => {
+    const { dure, events, logger } = await abandon(processes)
+    await dure.store.put(keepKey('broken'), utf8('{'))
+    await processes.sleep(1.9 * HOUR)
+    expect(await events()).toEqual(['a'])
+    await processes.sleep(1.5 * HOUR)
+    expect(await events()).toEqual([])
+    expect(JSON.stringify(logger.entries)).toContain('broken')
+  }))
+
+test('those events are kept for as long as a group needs them', () =>
+  inVirtualTime(async (processes) => {
+    const { topic, events } = await abandon(processes)
+    await (await topic.subscribe('g', () => Promise.reject(new Error('no')))).close()
+    await processes.sleep(5 * HOUR)
+    expect(await events()).toEqual(['a'])
+    await topic.forget('g')
+    await processes.sleep(1.1 * HOUR)
+    expect(await events()).toEqual([])
+  }))
+
+test.for([undefined, 100 * HOUR])(
+  'they are kept after a deploy that publishes with a keepMs of %s',
+  (keepMs) =>
+    inVirtualTime(async (processes) => {
+      const { dure, events } = await abandon(processes)
+      await processes.sleep(HOUR)
+      await dure.topic('run-1', { keepMs }).publish('b')
+      await processes.sleep(5 * HOUR)
+      expect(await events()).toEqual(['a', 'b'])
+    }),
+)
