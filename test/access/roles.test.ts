@@ -84,6 +84,7 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const orders = dure.topic('orders')
     await orders.forget('billing')
     expect(await orders.trim({ upTo: (await orders.publish(4, { idempotencyKey: 'l' })).cursor })).toBe(4)
+    await orders.publish(5)
     await consumes(orders)
   },
   async 'writer:+outbox/*'() {

@@ -95,6 +95,19 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
     expect([await schedules.get('alice'), await schedules.get('bob')]).toEqual([undefined, undefined])
   })
 
+  test('a schedule that an SQL transaction changes keeps its due occurrences', async () => {
+    const queue = clients[0].queue<string>('sql-bills')
+    await queue.schedules.put('acme', { everyMs: 100 }, 'old', { catchUp: 'all' })
+    const { nextAt } = (await queue.schedules.get('acme'))!
+    await eventually(() => Date.now() > nextAt!.getTime() + 200).toEqual(true)
+    await inSql('commit', (tx) =>
+      queue.schedules.put('acme', { cron: '0 0 29 2 *' }, 'new', { catchUp: 'all', tx }),
+    )
+    const ran: string[] = []
+    await using _worker = await queue.work(({ data }) => void ran.push(data))
+    await eventually(() => ran.slice(0, 3)).toEqual(['new', 'new', 'new'])
+  })
+
   test('a limiter takes units only if the SQL transaction commits', async () => {
     const limiter = clients[0].limiter('sql', { count: 5, perMs: 3_600_000 })
     await inSql('rollback', (tx) => limiter.take('a', { tx, cost: 3 }))
