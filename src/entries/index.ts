@@ -150,9 +150,9 @@ export type { Event, PublishedEvent } from '../blocks/topic/event.ts'
 export type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
 export type { GroupProcess, GroupState } from '../blocks/topic/inspect.ts'
 export type { PublishOptions } from '../blocks/topic/publisher.ts'
+export type { SubscribeOptions } from '../blocks/topic/subscribe-options.ts'
 export {
   type ReadTopicOptions,
-  type SubscribeOptions,
   type Subscription,
   Topic,
   type TopicOptions,

@@ -124,6 +124,7 @@ export const operatorTools = {
     // Work that a node or a command performs for a block.
     'src/blocks/link/replicate-changes.ts',
     'src/blocks/link/fenced-peer.ts',
+    'src/blocks/topic/abandoned-topics.ts',
     'src/blocks/topic/retention-requests.ts',
     'src/sql/two-phase/pending-branches.ts',
   ],

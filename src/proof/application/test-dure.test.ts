@@ -233,6 +233,17 @@ describe('30 idle days fire few timers', () => {
 })
 
 describe('real time', () => {
+  test('the clock does not wait for a batch to fill, but for real I/O in its handler', async () => {
+    await using dure = await testDure(PATIENT)
+    const ends: number[] = []
+    await dure
+      .queue('q')
+      .workMany(() => realSleep(20).then(() => void ends.push(elapsed())), { size: 50, waitMs: 200 })
+    await dure.queue('q').add(1)
+    await dure.advance(1_000)
+    expect(ends).toEqual([200])
+  })
+
   test('the clock waits for real I/O in a handler', async () => {
     await using dure = await testDure(PATIENT)
     const ends: number[] = []
