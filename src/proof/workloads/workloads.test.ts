@@ -59,7 +59,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   topics: ['stale-read', 'lost-update'],
   outbox: ['torn-commit'],
   jobs: ['lost-update'],
-  schedules: ['torn-commit'],
+  schedules: ['torn-commit', 'lost-update'],
   limiter: ['lost-update'],
   'job-control': ['lost-update'],
   'remote-jobs': ['lost-update'],

@@ -6,7 +6,7 @@ import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { WorkerContext } from '../workload.ts'
 
-export const EVERY_MS = 1_000
+export const EVERY_MS = 500
 /** The maximum lag between a schedule's next firing and the current time for the schedule to count as caught up. */
 const LAG_MS_MAX = 3 * EVERY_MS
 
