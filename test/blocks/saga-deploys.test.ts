@@ -152,3 +152,23 @@ test.for([false, true])(
     expect(await app.run.result({ waitMs: 0 })).toBe('yes')
   },
 )
+
+test('a parent waits for the compensation of a child whose workers are away for days', async () => {
+  await using dure = await testDure()
+  const undone: string[] = []
+  const child = dure.saga('child', (steps) => steps.step('pay', () => 1, { undo: () => undone.push('pay') }))
+  const parent = dure.saga('parent', (steps) => steps.call('child', child, undefined))
+  const [childWorker, parentWorker] = [await child.work(), await parent.work()]
+  const run = await parent.start(undefined, { id: 'a' })
+  await dure.advance(MINUTE)
+  await childWorker.close()
+  await run.cancel()
+  await dure.advance(MINUTE)
+  await parentWorker.close()
+  await dure.advance(2 * DAY)
+  await parent.work()
+  await dure.advance(MINUTE)
+  await child.work()
+  await dure.advance(5 * MINUTE)
+  expect([(await run.state())?.state, undone]).toEqual(['undone', ['pay']])
+})

@@ -2,7 +2,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import type { Journal } from '../storage/journal.ts'
-import { readRun, rowKey } from '../storage/saga-rows.ts'
+import { NEVER, readRun, rowKey } from '../storage/saga-rows.ts'
 import { cancelSaga } from '../storage/update-saga.ts'
 import { findChild, hasChildEnded } from './find-child.ts'
 
@@ -20,6 +20,8 @@ export class ChildNotCompensated extends Error {
   readonly #brand = true
   /** Whether the child no longer exists, so that no retry can succeed. */
   isRemoved = false
+  /** Whether the child continues without an operator, so that its parent may wait for any length of time. */
+  willContinue = false
 
   /** Tests whether a thrown value is this error. Unlike `instanceof`, it does not throw for a revoked proxy. */
   static is(thrown: unknown): thrown is ChildNotCompensated {
@@ -55,9 +57,9 @@ export async function compensateChild(
     if (phase === 'undone') return
     const isSuspended = dueAt > runtime.clock.wallMs() + WAIT_MS
     if (isSuspended || runtime.clock.monotonicMs() >= untilMs) {
-      throw new ChildNotCompensated(
-        `${name} is not compensated yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`,
-      )
+      const message = `${name} is not compensated yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`
+      const willContinue = phase !== 'stuck' || dueAt !== NEVER
+      throw Object.assign(new ChildNotCompensated(message), { willContinue })
     }
     const waitMs = untilMs - runtime.clock.monotonicMs()
     await waitForChange(context, rangeOfRow(key), { from, waitMs, signal: new AbortController().signal })

@@ -63,7 +63,8 @@ export async function compensateSteps(
     })
     if (ChildNotCompensated.is(called.error) && called.error.isRemoved)
       return { kind: 'stuck', step: name, reason: error }
-    if (nowMs() - sinceMs >= SAGA_STUCK_AFTER_MS) {
+    const awaitsChild = ChildNotCompensated.is(called.error) && called.error.willContinue
+    if (!awaitsChild && nowMs() - sinceMs >= SAGA_STUCK_AFTER_MS) {
       return {
         kind: 'stuck',
         step: name,
