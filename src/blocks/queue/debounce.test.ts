@@ -91,3 +91,23 @@ test('tenants that use the same debounce key are not merged', () =>
     await using _worker = await queue.work(({ key, data }) => `${key} ${data}`)
     expect(await Promise.all(added.map((job) => job.result()))).toEqual(['a a', 'b b'])
   }))
+
+test('a job that is claimed but may still be postponed is counted as it is listed', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store, kill } = start()
+    const queue = start().dure.queue<number>('index')
+    const { id } = await queue.add(1, { debounce })
+    const commit = store.commit.bind(store)
+    let isHeld = false
+    // Holds back the commit that makes the data final.
+    store.commit = (transaction, options) => {
+      isHeld ||= transaction.operations.some(({ key }) => text(key).includes('debounce\0run'))
+      return isHeld ? new Promise(() => {}) : commit(transaction, options)
+    }
+    await dure.queue('index').work(() => {})
+    await sleep(3_000)
+    expect(isHeld).toBe(true)
+    expect((await queue.get(id).state())?.state).toBe('waiting')
+    expect(await queue.count()).toMatchObject({ waiting: 1, running: 0 })
+    kill()
+  }))

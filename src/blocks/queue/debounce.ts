@@ -201,7 +201,7 @@ export async function readDebounced<Job extends StoredJob>(
 
 /**
  * Reads up to `limit` debounce rows of a queue in one scan, without their data. Returns a function that gives the time to
- * which later adds have postponed a job.
+ * which later adds have postponed a job, or 0 if the job has started.
  */
 export async function readDueTimes(
   store: KeyValueStore,

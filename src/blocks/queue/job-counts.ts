@@ -127,17 +127,19 @@ export class JobTally {
     // A `group` row without a queue position is not a job: it holds a job key's state or concurrency slot. A row of any
     // other kind without a position is malformed, and counts as a job until a worker dead-letters it.
     if (position === undefined && kind === 'group') return false
-    if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) {
+    const job = peekJob(row.value)
+    let debouncedTo = 0
+    if (job.debounce !== undefined && position !== undefined) {
+      this.#dueTimes ??= readDueTimes(this.#store, this.#queue, { ...this.#options, limit: this.#limit })
+      debouncedTo = (await this.#dueTimes)(position.id, job.debounce)
+    }
+    // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
+    if (kind === 'run' && debouncedTo === 0 && (await this.#isAlive(withoutLabel(row).holder.session))) {
       counts.running++
       return true
     }
-    const job = peekJob(row.value)
     if (kind !== 'run' && isExpired(job, this.#nowMs)) return false
-    let dueAt = position?.dueAt ?? this.#nowMs
-    if (job.debounce !== undefined && position !== undefined) {
-      this.#dueTimes ??= readDueTimes(this.#store, this.#queue, { ...this.#options, limit: this.#limit })
-      dueAt = Math.max(dueAt, (await this.#dueTimes)(position.id, job.debounce))
-    }
+    const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo)
     if (!isDue({ ...job, dueAt }, this.#nowMs)) counts.delayed++
     else {
       counts.waiting++
