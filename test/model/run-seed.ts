@@ -23,6 +23,15 @@ const MIXES: readonly Record<string, Feature>[] = [
   { topics },
 ]
 
+const featuresOf = (seed: number): Record<string, Feature> => MIXES[seed % MIXES.length]!
+
+/** Returns the first seeds that use the same features as this one. */
+export function seedsLike(seed: number, count: number): number[] {
+  const names = (each: number): string => Object.keys(featuresOf(each)).join()
+  const all = Array.from({ length: count * MIXES.length }, (_, at) => at + 1)
+  return all.filter((each) => names(each) === names(seed)).slice(0, count)
+}
+
 export interface Failure {
   readonly guarantee: string
   readonly report: string
@@ -39,7 +48,7 @@ export async function runSeed(
   seed: number,
   { createEnvironment = virtualEnvironment, shrinkRuns = 400 }: SeedOptions = {},
 ): Promise<Failure | undefined> {
-  const features = MIXES[seed % MIXES.length]!
+  const features = featuresOf(seed)
   let failure: Failure | undefined
   let runs = 0
   const property = fc.asyncProperty(scenarios(features), async (scenario) => {

@@ -161,9 +161,17 @@ const seeds = (range: string, logSeeds: number): Suite => ({
   isBackground: true,
 })
 
+/** Random scenarios of jobs, sagas, schedules and topics. `npm test` runs the first 20 seeds. */
+const model = (range: string): Suite => ({
+  name: 'model',
+  paths: ['test/model'],
+  env: { DURE_SEED: range },
+  isBackground: true,
+})
+
 const mutants: Suite = {
   name: 'mutants',
-  paths: ['test/mutants/blocks', 'test/mutants/keyspaces', 'test/mutants/runtime'],
+  paths: ['test/mutants/blocks', 'test/mutants/keyspaces', 'test/mutants/model', 'test/mutants/runtime'],
   env: { DURE_MUTANTS: '1' },
   isBackground: true,
 }
@@ -193,7 +201,7 @@ const millionRows: Suite = {
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
-  ci: [...programSuites, seeds('2', 100), bruteForce(10_000)],
+  ci: [...programSuites, model('21-120'), seeds('2', 100), bruteForce(10_000)],
   long: [
     chaos,
     deployment,
@@ -203,6 +211,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     installMethods,
     millionRows,
     mutants,
+    model('1-2000'),
     seeds('1-6', 500),
     bruteForce(100_000),
   ],

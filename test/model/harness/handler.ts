@@ -32,6 +32,8 @@ export interface Attempt {
   abortMs: number
   /** The line at which it called `tx.confirm`. */
   confirmed?: number
+  /** The line at which it was aborted while its process was closing. */
+  shutDown?: number
   outcome?: 'returns' | 'throws' | 'is killed'
 }
 
@@ -62,7 +64,8 @@ export async function handle<Result>(
   }
   const number = attempts.push(attempt)
   const aborted = (): void => {
-    world.log(`${name} is aborted`)
+    const line = world.log(`${name} is aborted`)
+    if (process.state === 'closing') attempt.shutDown = line
     attempt.abortMs = Date.now()
   }
   const end = (outcome: Attempt['outcome']): void => {
@@ -114,6 +117,12 @@ export function runningAt(
 export const untilConfirmed = (attempt: Attempt): Attempt => ({
   ...attempt,
   end: attempt.confirmed ?? attempt.end,
+})
+
+/** For a subscription or a schedule in code, the timeout of `close` is the grace period. */
+export const untilShutdown = (attempt: Attempt): Attempt => ({
+  ...attempt,
+  end: attempt.shutDown ?? attempt.end,
 })
 
 /** An effect in the store that is not idempotent, so that a repetition shows. Reversing no effect does nothing. */

@@ -11,7 +11,7 @@ const disturbance = fc.oneof(
   variant(3, 'wait', { durationMs: fc.constantFrom(2 * HOUR_MS, 1.5 * DAY_MS, 8 * DAY_MS) }),
   variant(2, 'crash', { worker, afterRequests: fc.oneof(fc.constant(0), fc.nat(60)) }),
   variant(1, 'stop all workers', { durationMs: fc.constantFrom(5_000, 150_000, 2 * DAY_MS) }),
-  variant(1, 'skew', {
+  variant(2, 'skew', {
     process: fc.constantFrom('producer 0', 'producer 1', 'worker 0', 'worker 1'),
     offsetMs: fc.constantFrom(3_000, -3_000),
   }),

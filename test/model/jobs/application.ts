@@ -246,7 +246,8 @@ class JobsApplication implements Application<Operation> {
         return {
           name: `${letter.name} replayed`,
           number: letter.number,
-          id: letter.id,
+          // If a later job has reused the id, the replay may get another one.
+          id: this.#target([letter], 0) === letter ? letter.id : undefined,
           behaviour: { ...letter.behaviour, failures: 0, quirk: undefined },
           options: { priority: letter.options.priority },
           key: letter.key,
@@ -257,7 +258,8 @@ class JobsApplication implements Application<Operation> {
         }
       })
     jobs.push(...replays)
+    const known = replays.filter(({ id }) => id !== undefined)
     await replay()
-    for (const job of replays) job.reply = follow(this.#world, job.name, this.#queue.get(job.id!).result())
+    for (const job of known) job.reply = follow(this.#world, job.name, this.#queue.get(job.id!).result())
   }
 }

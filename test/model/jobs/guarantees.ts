@@ -93,7 +93,9 @@ export const timedGuarantees: Guarantees<History> = {
   *'counts agree with lists'({ listings }) {
     for (const { counts, listed } of listings) {
       const count = (phase: string): number => listed.filter(({ state }) => state === phase).length
-      if (new Set(listed.map(({ id }) => id)).size < listed.length) yield 'a job is listed twice'
+      // A dead letter shares its id with a later job that reuses the idempotency key.
+      if (new Set(listed.map(({ id, addedAtMs }) => `${id} ${addedAtMs}`)).size < listed.length)
+        yield 'a job is listed twice'
       for (const phase of ['waiting', 'delayed', 'running'] as const) {
         if (counts[phase] !== count(phase))
           yield `${counts[phase]} jobs are counted as ${phase}, and ${count(phase)} are listed`

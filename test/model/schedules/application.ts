@@ -47,7 +47,7 @@ class SchedulesApplication implements Application<Operation> {
       setup.stored,
       setup.stored.key !== undefined && setup.perKey.concurrency === 1,
     )
-    this.#inCode = history('report', { catchUp: setup.inCode?.catchUp }, true)
+    this.#inCode = history('report', setup.inCode ?? {}, true)
     if (setup.inCode) recordInterval(this.#inCode, 2 * setup.unitMs)
   }
 

@@ -36,6 +36,7 @@ export const setup = record({
   inCode: fc.option(
     options<ScheduleOptions>({
       catchUp: ['all', 'all', 'once', 'never'],
+      graceMs: [0, 5_000],
       timeoutMs: [1_000],
       onError: [ignore],
       onTrouble: [ignore],

@@ -1,5 +1,5 @@
 import type { Guarantees } from '../harness/feature.ts'
-import { runningAt, type Work } from '../harness/handler.ts'
+import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
 
@@ -19,7 +19,7 @@ export interface Period {
 export interface History {
   readonly name: string
   readonly world: World
-  readonly options: Setup['stored']
+  readonly options: Setup['stored'] & NonNullable<Setup['inCode']>
   readonly isExclusive: boolean
   readonly periods: Period[]
   /** By the time of the occurrence. */
@@ -33,10 +33,10 @@ export const guarantees: Guarantees<History> = {
       if ((effects.get(name) ?? 0) > 1) yield `${name} was confirmed twice`
   },
 
-  *'the runs of an exclusive schedule do not overlap'({ runs, isExclusive }) {
-    const attempts = [...runs.values()].flatMap((run) => run.attempts)
+  *'the runs of an exclusive schedule do not overlap'({ runs, isExclusive, options }) {
+    const attempts = [...runs.values()].flatMap((run) => run.attempts).map(untilShutdown)
     for (const attempt of attempts)
-      if (isExclusive && runningAt(attempt, attempts).length > 1)
+      if (isExclusive && runningAt(attempt, attempts, options.graceMs).length > 1)
         yield `${attempt.name} started beside another run`
   },
 }

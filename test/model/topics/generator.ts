@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
-import type { SubscribeOptions, TopicOptions } from '../../../src/blocks/topic/topic.ts'
+import type { SubscribeOptions } from '../../../src/blocks/topic/subscribe-options.ts'
+import type { TopicOptions } from '../../../src/blocks/topic/topic.ts'
 import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
 import {
   anySchema,
@@ -25,6 +26,7 @@ const group = record({
   options: options<SubscribeOptions<number>>({
     concurrency: [2, 5],
     attempts: [1, 2],
+    graceMs: [0, 5_000],
     timeoutMs: [1_000],
     backoffMs: [0, linearBackoff],
     outageMs: [0, 20_000],

@@ -1,6 +1,6 @@
 import { deadLetter, skip } from '../harness/draw.ts'
 import type { Guarantees } from '../harness/feature.ts'
-import { hasSucceeded, runningAt, type Work } from '../harness/handler.ts'
+import { hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { Setup } from './generator.ts'
 
 /** One event in one consumer group. */
@@ -41,10 +41,7 @@ export const guarantees: Guarantees<History> = {
     for (const { key, attempts } of deliveries) {
       for (const attempt of attempts) {
         const running = (among: readonly Delivery[]) =>
-          runningAt(
-            attempt,
-            among.flatMap((each) => each.attempts),
-          )
+          runningAt(attempt, among.flatMap((each) => each.attempts).map(untilShutdown), options.graceMs)
         if (
           running(deliveries).filter(({ process }) => process === attempt.process).length >
           (options.concurrency ?? 1)
