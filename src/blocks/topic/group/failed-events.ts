@@ -35,7 +35,7 @@ const HANDED_OVER_MAX = 64
 export class FailedEvents {
   readonly #key: Uint8Array
   readonly #byOffset: Map<string, StoredFailure>
-  readonly #isStored: boolean
+  #isStored: boolean
 
   /** Decodes the attempt counts that the previous owner stored. Throws a `corrupt` error if the row is malformed. */
   static decode(row: StoredRow): FailedEvents {
@@ -62,6 +62,16 @@ export class FailedEvents {
 
   delete(event: EventPlace): void {
     if (this.#byOffset.size > 0) this.#byOffset.delete(offsetId(event))
+  }
+
+  /** Whether a stored row is of no use once the slot's position is `done`. */
+  isObsoleteAt(done: LogPosition): boolean {
+    return this.#isStored && [...this.#byOffset.values()].every((failure) => isBefore(failure, done))
+  }
+
+  /** Records that an offset commit has deleted the stored row. */
+  dropped(): void {
+    this.#isStored = false
   }
 
   async handOver(store: KeyValueStore, done: LogPosition, owner: Comparison): Promise<void> {

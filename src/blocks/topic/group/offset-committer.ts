@@ -175,6 +175,9 @@ export class OffsetCommitter {
       if (renews) operations.push(slot.owned.renewal)
       return renews
     })
+    const recovered = updates.filter(({ slot, done }) => slot.failures.isObsoleteAt(done))
+    for (const { slot } of recovered)
+      operations.push({ kind: 'delete', key: this.#rows.failures(slot.owned.slot) })
     const deleted = updates.map(({ slot, passedRows }) => {
       const events = passedRows.slice(0, limits.commitOperationsMax - operations.length)
       for (const event of events)
@@ -192,6 +195,7 @@ export class OffsetCommitter {
       return false
     }
     const { version } = result
+    for (const { slot } of recovered) slot.failures.dropped()
     for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of updates.entries()) {
       slot.stored = done
       slot.row = { ...slot.row, version }

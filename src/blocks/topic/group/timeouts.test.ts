@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
@@ -101,7 +102,7 @@ test('backoffMs, retryInMs and snoozeMs choose the delays, and a snooze is not a
     expect(await collect(topic.deadLetters('g'))).toMatchObject([{ firstError: 'call 3', error: 'call 6' }])
   }))
 
-test('the next member keeps to a delay that onError has chosen', () =>
+test('the next member keeps to a delay that onError has chosen, and then deletes the stored attempts', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const topic = start().dure.topic('t')
     await topic.publish(1)
@@ -116,8 +117,13 @@ test('the next member keeps to a delay that onError has chosen', () =>
       .subscribe('g', ({ attempt }) => attempts.push(attempt))
     await sleep(28_000)
     expect(attempts).toEqual([])
+    const stored = async () =>
+      (await collect(start().store.range({ from: utf8('+group') }))).filter(({ key }) =>
+        text(key).includes('failures'),
+      )
+    expect(await stored()).toHaveLength(1)
     await sleep(2_000)
-    expect(attempts).toEqual([2])
+    expect([attempts, await stored()]).toEqual([[2], []])
   }))
 
 test.each([{ timeoutMs: 0 }, { timeoutMs: '5' }, { backoffMs: -1 }, { graceMs: -1 }])(
