@@ -19,11 +19,13 @@ export interface Described {
  * no fault is injected at such a write.
  */
 export function describeWrite(write: Write): Described | undefined {
-  const rows = write.map(({ kind, key }) => ({ kind, parts: text(key).split('\0') }))
-  const phrases = rows.flatMap(({ kind, parts }) => phraseOf(kind, parts) ?? [])
+  const rows = write.map(({ kind, key, value }) => ({ kind, value, parts: text(key).split('\0') }))
+  const phrases = rows.flatMap(({ kind, parts, value }) => phraseOf(kind, parts, value) ?? [])
   const [first] = rows
   if (first === undefined || rows.every(({ parts }) => parts[0] === '+session')) return undefined
-  const [space = '', name = ''] = first.parts
+  const [space = '', name = '', row] = first.parts
+  if (rows.length === 1 && space === '+queue' && row === 'run' && first.value !== undefined)
+    return same(`updates its claim in ${blockName(name)}`)
   const isSagaQueue = space === '+queue' && name.startsWith('+')
   const all =
     phrases.length > 0
@@ -41,7 +43,11 @@ const blockName = (name: string): string => name.replace(/^\+|:\w+$/g, '')
 
 const same = (phrase: string): Described => ({ text: phrase, shape: phrase })
 
-function phraseOf(kind: Write[number]['kind'], parts: readonly string[]): Described | undefined {
+function phraseOf(
+  kind: Write[number]['kind'],
+  parts: readonly string[],
+  value: Uint8Array | undefined,
+): Described | undefined {
   const [space = '', name = '', row = '', id = '', step] = parts
   const isPut = kind !== 'delete'
   if (!space.startsWith('+')) {
@@ -57,6 +63,8 @@ function phraseOf(kind: Write[number]['kind'], parts: readonly string[]): Descri
         shape: `${what.replace(/".*"/, '')} ${name}`,
       })
       if (!isPut) return undefined
+      if (row === 'log' && value !== undefined && text(value).includes('"isAttempting":true'))
+        return of(`records the start of step "${step}" of`)
       if (row === 'log') return of(step === '' ? 'starts' : `records step "${step}" of`)
       if (row === 'in') return of('updates the messages of')
       return row === 'end' ? of('ends') : row === 'run' ? of('stores the state of') : undefined

@@ -11,9 +11,13 @@ import { beginVirtualWait, markActive, type WaitKind } from './running-code.ts'
 
 /**
  * The keys that a request may change, with the kind of each operation. The keys of a `claim` request are not known in
- * advance, so a claim is listed as one put for each destination prefix.
+ * advance, so a claim is listed as one put for each destination prefix, without a value.
  */
-export type Write = readonly { readonly kind: Port.Operation['kind']; readonly key: Uint8Array }[]
+export type Write = readonly {
+  readonly kind: Port.Operation['kind']
+  readonly key: Uint8Array
+  readonly value?: Uint8Array
+}[]
 
 /** The hooks that a crash test runs around one write. */
 export interface Interception {
