@@ -30,7 +30,11 @@ export async function finishOffice(store: KeyValueStore): Promise<Dure> {
 }
 
 /** Works until only `left` jobs remain. Returns the names of the jobs that ran for each key, in order. */
-async function drain(queue: Office['hooks'], perKey: number, left = 0): Promise<Record<string, string[]>> {
+async function drain(
+  queue: Office['hooks'],
+  perKey: number,
+  { left = 0, concurrency = 10 } = {},
+): Promise<Record<string, string[]>> {
   const ran: Record<string, string[]> = {}
   const running = new Set<string>()
   let peak = 0
@@ -43,7 +47,7 @@ async function drain(queue: Office['hooks'], perKey: number, left = 0): Promise<
       running.delete(data)
       return `did ${data}`
     },
-    { concurrency: 10 },
+    { concurrency },
   )
   await eventually(async () => {
     const { waiting, delayed, running, failed } = await queue.count()
@@ -63,7 +67,7 @@ async function finishDueHooks({ hooks }: Office): Promise<void> {
   expect(await hooks.replayDeadLetters()).toBe(1)
   await hooks.addMany(['retrying/4', 'running/4', 'waiting/4'])
   // The retry holds back the three jobs behind it.
-  expect(await drain(hooks, 1, 5)).toEqual({
+  expect(await drain(hooks, 1, { left: 5 })).toEqual({
     dead: ['1'],
     running: ['1, attempt 2', '2', '3', '4'],
     waiting: ['1', '2', '3', '4'],
@@ -89,7 +93,12 @@ async function finishRenders({ renders }: Office): Promise<void> {
 }
 
 async function finishDebouncedJobs({ search }: Office): Promise<void> {
-  expect(await drain(search, 1)).toEqual({ running: ['1, attempt 2', '3'], quiet: ['2'], busy: ['2'] })
+  // One job at a time: an old successor that finds its predecessor running checks again only after 30 seconds.
+  expect(await drain(search, 1, { concurrency: 1 })).toEqual({
+    running: ['1, attempt 2', '3'],
+    quiet: ['2'],
+    busy: ['2'],
+  })
 }
 
 async function fireSchedules({ digests }: Office): Promise<void> {
