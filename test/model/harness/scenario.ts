@@ -8,7 +8,7 @@ const worker = fc.nat(2)
 /** What can happen to any application. */
 const disturbance = fc.oneof(
   variant(10, 'wait', { durationMs: fc.constantFrom(150, 1_000, 4_000, 25_000) }),
-  variant(3, 'wait', { durationMs: fc.constantFrom(2 * HOUR_MS, 1.5 * DAY_MS, 8 * DAY_MS) }),
+  variant(5, 'wait', { durationMs: fc.constantFrom(HOUR_MS / 4, 2 * HOUR_MS, 1.5 * DAY_MS, 8 * DAY_MS) }),
   variant(2, 'crash', { worker, afterRequests: fc.oneof(fc.constant(0), fc.nat(60)) }),
   variant(1, 'stop all workers', { durationMs: fc.constantFrom(5_000, 150_000, 2 * DAY_MS) }),
   variant(2, 'skew', {

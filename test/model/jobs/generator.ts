@@ -28,14 +28,24 @@ export interface JobBehaviour extends Behaviour {
   /** Commits an effect and its result with `tx.confirm`. */
   readonly confirms?: boolean
   /** What the handler does when it would otherwise succeed. */
-  readonly quirk?: 'snoozes once' | 'reports progress' | 'crashes its worker' | 'returns too much'
+  readonly quirk?:
+    | 'snoozes once'
+    | 'reports progress'
+    | 'crashes its worker'
+    | 'crashes after confirming'
+    | 'returns too much'
 }
 
 // The data of a job is its number.
 export const oneKey = (): string => 'a'
 export const threeKeys = (number: number): string => 'abc'[number % 3]!
 
-export const perKey = options<PerKey>({ concurrency: [1, 1, 2], perSecond: [2, 20] })
+export const perKey = fc.oneof(
+  { withCrossShrink: true },
+  { weight: 3, arbitrary: options<PerKey>({ concurrency: [1, 2], perSecond: [1, 20] }) },
+  // Ordered keys promise the most.
+  fc.constant<PerKey>({ concurrency: 1 }),
+)
 
 export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
   key: [oneKey, threeKeys],
@@ -50,7 +60,7 @@ export const workOptions = options<WorkOptions<number>>({
   timeoutMs: [1_000, 10_000],
   graceMs: [0, 5_000],
   outageMs: [0, 20_000],
-  perSecond: [1, 5, 50],
+  perSecond: [1, 2, 50],
   onError: [ignore, deadLetter, skip, retrySoon, snooze],
   onTrouble: [ignore],
 })
@@ -63,7 +73,7 @@ const jobKind = record({
       delayMs: [1_500, 2 * DAY_MS],
       // Relative to the time of the call.
       runAt: [2_000, -2_000],
-      expiresInMs: [800, 6_000],
+      expiresInMs: [800, 800, 6_000],
       priority: [5, -5],
       idempotencyKey: ['y', 'y', 'x'],
       key: ['a', 'b'],
@@ -76,7 +86,13 @@ const jobKind = record({
       ...behaviours,
       durationMs: [300, 2_700, 2_700, 45_000],
       confirms: [true],
-      quirk: ['snoozes once', 'reports progress', 'crashes its worker', 'returns too much'],
+      quirk: [
+        'snoozes once',
+        'reports progress',
+        'crashes its worker',
+        'crashes after confirming',
+        'returns too much',
+      ],
     },
     3,
   ),
@@ -95,10 +111,10 @@ export const operation = fc.oneof(
   variant(14, 'add', {
     producer,
     call: fc.constantFrom('add', 'add', 'addMany', 'tx'),
-    count: fc.constantFrom(1, 1, 2, 7),
+    count: fc.constantFrom(1, 1, 1, 2, 2, 5, 14),
     own: sometimes(jobKind, 2),
   }),
-  variant(3, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
+  variant(4, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
   variant(2, 'retry', { job: reference }),
   variant(2, 'replay', {}),
   variant(1, 'pause', {}),

@@ -5,7 +5,7 @@ import { couldStart } from './could-start.ts'
 import { type History, type Job, resultOf } from './history.ts'
 
 /** How long a job may wait although it could start. */
-const START_WITHIN_MS = 2_500
+const START_WITHIN_MS = 1_500
 
 export const guarantees: Guarantees<History> = {
   *'every accepted job reaches one end state, for a reason'(history) {

@@ -31,6 +31,7 @@ export function handleJob(
       tx.confirm(job, { result })
       attempt.confirmed = world.log(`${work.name} confirms`)
     })
+    if (quirk === 'crashes after confirming') world.crash(process)
     // Leaves time for a crash between the confirmation and the return.
     await new Promise<void>((resolve) => process.connection.runtime.timer(200, resolve))
     return result

@@ -45,6 +45,8 @@ class SagasApplication implements Application<Operation> {
     const run = pick([...this.#current.values()], operation.run)
     if (run === undefined) return
     switch (operation.kind) {
+      case 'start again':
+        return this.#startRun(run.start)
       case 'cancel':
         if (!(await run.handle.cancel())) return
         this.#world.log(`${run.name} is cancelled`)
@@ -78,12 +80,13 @@ class SagasApplication implements Application<Operation> {
     return dure.saga<number, string[]>(name, never, this.#history.setup.parent)
   }
 
-  async #startRun(start: Extract<Operation, { kind: 'start' }>): Promise<void> {
+  async #startRun(start: Run['start']): Promise<void> {
     const saga = this.#sagaOf(this.#world.producers[start.producer]!, start.saga)
     const options = { id: 'x', ...start.options }
     const run: Run = {
       name: `run ${this.#history.runs.length}`,
       address: `${start.saga}/${options.id}`,
+      start,
       handle: saga.get(options.id),
       instructions: [],
       actions: [],

@@ -72,7 +72,11 @@ const leaf = fc.oneof(
   variant(3, 'jobs', {
     jobs: fc.array(
       options<JobBehaviour>(
-        { ...behaviours, confirms: [true], quirk: ['snoozes once', 'reports progress', 'returns too much'] },
+        {
+          ...behaviours,
+          confirms: [true],
+          quirk: ['snoozes once', 'reports progress', 'crashes after confirming', 'returns too much'],
+        },
         3,
       ),
       { maxLength: 3 },
@@ -99,6 +103,7 @@ export const operation = fc.oneof(
     options: options<Omit<StartOptions, keyof CallOptions>>({ id: ['y', 'z'], key: ['b'] }),
     program: fc.array(instruction, { minLength: 1, maxLength: 3 }),
   }),
+  variant(3, 'start again', { run: reference }),
   variant(3, 'cancel', { run: reference }),
   variant(1, 'retry', { run: reference }),
   variant(1, 'send', {

@@ -2,7 +2,7 @@ import type { SagaRun } from '../../../src/blocks/saga/saga-run.ts'
 import type { Reply, Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
 import type { JobBehaviour } from '../jobs/generator.ts'
-import type { Instruction, Setup } from './generator.ts'
+import type { Instruction, Operation, Setup } from './generator.ts'
 
 /** A step or a job with an effect. Its name is unique in the scenario, and is also its result. */
 export interface Action extends Work {
@@ -24,6 +24,7 @@ export interface Run {
   readonly name: string
   /** The name of the saga and the id. */
   readonly address: string
+  readonly start: Extract<Operation, { kind: 'start' }>
   readonly handle: SagaRun<string[]>
   /** Its instructions and actions, including those of its children. */
   readonly instructions: Instruction[]

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { runSeed } from '../../model/run-seed.ts'
@@ -22,7 +22,7 @@ describe('known bugs where the features of jobs and sagas meet', () => {
     'the model-based test detects $file',
     { timeout: 600_000 },
     async ({ file, title }) => {
-      const search = join(import.meta.dirname, 'search-process.ts')
+      const search = fileURLToPath(new URL('./search-process.ts', import.meta.url))
       const { stdout } = await promisify(execFile)(process.execPath, [search, file])
       expect(stdout, 'the seed that detects it').toMatch(/^\d+\n$/)
       console.log(`${title}: detected by seed ${Number(stdout)}`)
