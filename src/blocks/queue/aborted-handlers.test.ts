@@ -72,3 +72,18 @@ test('a cancelled remote job holds its key until its worker reports the end', ()
     ])
     expect(await queue.remote.claim({ waitMs: 100 })).toMatchObject([{ data: 2 }])
   }))
+
+test('closing a client within its timeout does not free the key of a cancelled handler', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const queue = start().dure.queue<number>('deploys', ordered)
+    const events: string[] = []
+    await dure.queue('deploys', ordered).work(() => sleep(5_000).then(() => void events.push('first ends')))
+    const [first] = await queue.addMany([1, 2])
+    await sleep(500)
+    await queue.get(first!.id).cancel()
+    await using _other = await queue.work(() => void events.push('second starts'))
+    await dure.close({ timeoutMs: 10_000 })
+    await sleep(10_000)
+    expect(events).toEqual(['first ends', 'second starts'])
+  }))

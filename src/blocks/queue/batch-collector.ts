@@ -9,7 +9,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { logOf } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
-import { Rebatch, Snooze } from './job-failures.ts'
+import { Rebatch, Snooze, Unclaim } from './job-failures.ts'
 import type { AttemptControl, Batches, BatchMember, Job, WorkOptions } from './job-handler.ts'
 import { completionOperations } from './job-outcome.ts'
 import type { StoredJob } from './job-rows.ts'
@@ -79,6 +79,8 @@ export class BatchCollector<Data, Result> implements Batches {
   #latestSize: number
   #running = 0
   #isHeld = false
+  /** Whether jobs were handed back after their wait. The next batch does not wait again, or they could starve. */
+  #hasWaited = false
   #starting: Promise<void> | undefined
 
   constructor(
@@ -188,9 +190,22 @@ export class BatchCollector<Data, Result> implements Batches {
     const previous = this.#open.get(key)
     if (previous !== undefined) this.#close(previous)
     this.#open.set(key, batch)
-    if (key === undefined && this.waitMs > 0)
-      batch.timer = this.#context.runtime.timer(this.waitMs, () => this.#close(batch))
+    if (key !== undefined) return batch
+    if (this.waitMs > 0 && !this.#hasWaited)
+      batch.timer = this.#context.runtime.timer(this.waitMs, () => this.#endWait(batch))
+    this.#hasWaited = false
     return batch
+  }
+
+  /** If other batches have taken all slots meanwhile, the jobs return to the queue, to expire or to run elsewhere. */
+  #endWait(batch: Batch<Data, Result>): void {
+    this.#close(batch)
+    if (this.#running < this.#concurrency) return
+    this.#hasWaited = true
+    for (const [member, arrival] of batch.members) {
+      arrival?.outcome.reject(new Unclaim(0))
+      batch.members.set(member, undefined)
+    }
   }
 
   /** Ends the filling of a batch. */

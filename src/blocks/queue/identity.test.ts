@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
 import { testDure } from '../../entries/testing.ts'
 import { collect } from '../../ports/key-value/conformance/conformance-case.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -142,3 +143,19 @@ test.each([
     expect([written, (await queue.count()).failed]).toEqual([expected, 0])
   },
 )
+
+test('a key that another process reuses in the same millisecond has its own result', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const atMs = runtime.clock.wallMs()
+    const clock = () => ({ wallMs: () => atMs, monotonicMs: () => runtime.clock.monotonicMs() })
+    const producer = () =>
+      new Dure(start().store, { ...runtime, clock: clock() }).queue<string, string>('reports')
+    await producer().add('first', once)
+    await producer().get('acme').cancel()
+    const second = await producer().add('second', once)
+    await expect(second.result({ waitMs: 100 })).rejects.toThrow('has not finished')
+    await using _worker = await start()
+      .dure.queue<string, string>('reports')
+      .work(({ data }) => data)
+    expect(await second.result()).toBe('second')
+  }))

@@ -16,7 +16,7 @@ import { recordAttempt } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { awaitTurn, isSuspect, resumeRecovered } from './claim/suspects.ts'
 import { JobCompleter, type WriteOutcome } from './job-completer.ts'
-import { type Completion, JobFailures, Snooze } from './job-failures.ts'
+import { type Completion, JobFailures, Snooze, Unclaim } from './job-failures.ts'
 import type { BatchMember, Job, Task, WorkOptions } from './job-handler.ts'
 import { dequeue, putProgress, unclaim, withoutRepeats } from './job-moves.ts'
 import {
@@ -204,9 +204,11 @@ export class JobExecutor<Data, Result> {
     // A cancellation has written the marks, but only for the default grace period.
     if (stored !== 'written' && marks?.length && graceMs > DEFAULT_GRACE_MS)
       await this.#completer.write({ lease: claimed.lease, operations: marks })
-    // Closing the worker does not wait for a handler that ignores its signal.
-    if (stopping !== undefined) void stopping.then(() => this.#unmark(claimed))
-    else if (stored !== 'written') await this.#unmark(claimed)
+    if (stopping !== undefined) {
+      const unmarked = stopping.then(() => this.#unmark(claimed))
+      // The marks end with the session, so closing waits for a handler that has any, until its own timeout.
+      if (marks?.length) await this.#running.untilReleased(unmarked)
+    } else if (stored !== 'written') await this.#unmark(claimed)
   }
 
   /** Releases what an aborted attempt holds back. If the lease ends first, that releases it too. */
@@ -279,6 +281,7 @@ export class JobExecutor<Data, Result> {
     job: Job<Data>,
     error: unknown,
   ): Promise<Completion | false | undefined> {
+    if (error instanceof Unclaim) return { operations: unclaim(this.#outcomes.queue, attempt.claimed) }
     const { queue } = this.#dependencies.task
     const endedBy = attempt.ended?.reason === error ? attempt.ended?.by : undefined
     if (endedBy === 'cancelled') return undefined

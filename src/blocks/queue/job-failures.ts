@@ -46,6 +46,9 @@ export class Snooze extends Error {
 /** Requeues a job whose batch has failed through no job's fault. Unlike after a snooze, it may share a batch again. */
 export class Rebatch extends Snooze {}
 
+/** Returns a job whose handler was not called to its position, with its expiry. */
+export class Unclaim extends Snooze {}
+
 /** The error of a job that was claimed with no attempt left. That claim is not an attempt. */
 export class AttemptsUsed extends Error {}
 

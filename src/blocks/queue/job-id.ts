@@ -45,7 +45,7 @@ export function newJobId(
 }
 
 /**
- * Distinguishes the jobs that have had the same idempotency key, and so the same id. It is the moment at which the job
+ * Distinguishes the jobs that have had the same idempotency key, and so the same id. It begins with the moment at which the job
  * was added, and sorts like it. Undefined for a job that an earlier release has moved.
  */
 export function identityOf({ identity, isMoved, addedAt, order }: Partial<JobContent>): string | undefined {
@@ -68,3 +68,7 @@ export function locationInId(id: string): Location | undefined {
 
 /** Whether an older Dure version may have generated this job id. Those ids are 52 random bits in base 36. */
 export const isEarlierJobId = (id: string): boolean => /^[\da-z]{7,11}$/.test(id)
+
+/** The identity of a new job with an idempotency key. It has a random part, because two processes can have the same moment. */
+export const newIdentity = ({ random }: BlockRuntime, { atMs, order }: Moment): string =>
+  `${digits(atMs, 9)}${digits(order, 3)}${digits(Math.floor(random.next() * 36 ** 4), 4)}`

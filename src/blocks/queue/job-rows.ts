@@ -100,7 +100,7 @@ export interface JobMetadata {
   readonly isRecovering?: boolean | undefined
   /** Whether the job has been snoozed, and so no longer shares a batch. */
   readonly isSnoozed?: boolean | undefined
-  /** The result of `identityOf`, stored once the job has left its first position. */
+  /** The result of `identityOf`, stored if the job has an idempotency key or has left its first position. */
   readonly identity?: string | undefined
   /** For a job with a key, the version of the commit that added it. It is stored from the first attempt on. */
   readonly addedIn?: number | undefined

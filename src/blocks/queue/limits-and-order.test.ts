@@ -204,3 +204,24 @@ test.each([
     expect([done.flat().length, crashes]).toEqual([11, attempts])
   }),
 )
+
+test('a batch whose slot was taken while it filled returns to the queue', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<string>('mails')
+    const handled: string[] = []
+    await using _worker = await queue.workMany(
+      async (jobs) => {
+        handled.push(...jobs.map(({ data }) => data))
+        if (jobs[0]!.key !== undefined) await sleep(20_000)
+      },
+      { size: 3, waitMs: 1_000 },
+    )
+    await queue.add('urgent', { expiresInMs: 5_000 })
+    await queue.add('patient')
+    await sleep(100)
+    await queue.addMany(['a', 'b', 'c'], { key: 'slow' })
+    await sleep(2_000)
+    expect(await queue.count()).toMatchObject({ waiting: 2, running: 3 })
+    await sleep(30_000)
+    expect(handled).toEqual(['a', 'b', 'c', 'patient'])
+  }))

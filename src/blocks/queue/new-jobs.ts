@@ -17,7 +17,7 @@ import { scopedId } from '../core/key-scope.ts'
 import { commitsOf } from '../transaction/creations.ts'
 import { countThatFits } from './commit-size.ts'
 import { checkDebounce, type Debounce, debounceWrites } from './debounce.ts'
-import { type Moment, newJobId } from './job-id.ts'
+import { type Moment, newIdentity, newJobId } from './job-id.ts'
 import { enqueue, putLocator, withoutRepeats } from './job-moves.ts'
 import { DATA_BYTES_MAX, type JobContent, PRIORITY_MAX, rowKey } from './job-rows.ts'
 import { hashOf } from './keys/group-rows.ts'
@@ -120,6 +120,7 @@ export function newJob(
     ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
     callback,
     trace: currentTraceParent(),
+    identity: isOnce ? newIdentity(runtime, moment) : undefined,
     expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,
     keepMs,
     debounce: debounce && {

@@ -1,5 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { HandlerRun } from '../core/handler-run.ts'
@@ -34,6 +35,7 @@ export class RunningJobs {
   readonly #jobs = new Map<string, RunningJob>()
   readonly #early = new Map<string, string>()
   readonly #closing = new AbortController()
+  readonly #onRelease = new Set<() => void>()
   #timer: { cancel(): void } | undefined
   #released: DureError | undefined
 
@@ -61,6 +63,16 @@ export class RunningJobs {
   release(reason: DureError): void {
     this.#released = reason
     for (const job of this.#jobs.values()) end(job, 'released', reason)
+    for (const listener of this.#onRelease) listener()
+  }
+
+  /** Waits for some work, but not beyond a call of `release`. */
+  async untilReleased(work: Promise<void>): Promise<void> {
+    if (this.#released !== undefined) return
+    const { promise, resolve } = withResolvers<void>()
+    this.#onRelease.add(resolve)
+    await Promise.race([work, promise])
+    this.#onRelease.delete(resolve)
   }
 
   close(): void {
