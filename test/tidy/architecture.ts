@@ -240,6 +240,7 @@ export const programs: readonly string[] = [
   'bench/storage/spike.ts',
   'test/conformance/write-engines-page.ts',
   'test/pages/print-listing.ts',
+  'test/mutants/model/search-process.ts',
   'test/mutants/run.ts',
   'test/promises/data/write-blocks-data.ts',
   'test/promises/data/write-data.ts',

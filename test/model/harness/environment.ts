@@ -3,7 +3,7 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { TestProcess } from '../../../src/proof/application/test-process.ts'
 import { TestWorld } from '../../../src/proof/application/test-world.ts'
 import { HOUR_MS } from './draw.ts'
-import { Violation } from './feature.ts'
+import { Violation } from './verify.ts'
 
 /** Event-loop iterations of one scenario. Most need a few thousand, however many days they skip. */
 const ITERATIONS_MAX = 20_000

@@ -107,9 +107,9 @@ export function runningAt(
   attempts: readonly Attempt[],
   graceMs = DEFAULT_GRACE_MS,
 ): Attempt[] {
-  // The margin allows for real timers, which may fire slightly early.
+  // The grace period counts from the cancellation, which a worker may notice 100 ms later.
   return attempts.filter(
-    (other) => other.start <= start && start < other.end && startMs < other.abortMs + graceMs - 20,
+    (other) => other.start <= start && start < other.end && startMs < other.abortMs + graceMs - 120,
   )
 }
 

@@ -3,8 +3,9 @@ import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { DAY_MS, HOUR_MS } from './draw.ts'
 import type { Environment } from './environment.ts'
-import { type Application, type Feature, Violation } from './feature.ts'
+import type { Application, Feature } from './feature.ts'
 import type { Disturbance, Scenario } from './scenario.ts'
+import { Violation } from './verify.ts'
 import { type Process, type Release, World } from './world.ts'
 
 const OBSERVE_EVERY_MS = 500

@@ -26,7 +26,7 @@ export class World {
   /** A client whose clock is always right. */
   observer!: Dure
   /** `by` names the handler that crashed its process. */
-  readonly crashes: { readonly atMs: number; readonly by: string | undefined }[] = []
+  readonly crashes: { readonly atMs: number; readonly line: number; readonly by: string | undefined }[] = []
   /** From the exit of each worker to the start of its replacement. */
   readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
   readonly releases = new Set<Release>()
@@ -97,8 +97,8 @@ export class World {
 
   crash(process: Process, by?: string): void {
     if (process.state === 'gone') return
-    this.log(`${process.name} crashes`)
-    this.crashes.push({ atMs: Date.now(), by })
+    const line = this.log(`${process.name} crashes`)
+    this.crashes.push({ atMs: Date.now(), line, by })
     this.exit(process)
   }
 

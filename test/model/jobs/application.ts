@@ -5,8 +5,9 @@ import type { JobOptions } from '../../../src/blocks/queue/new-jobs.ts'
 import type { AddedJob, Queue } from '../../../src/blocks/queue/queue.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { pick } from '../harness/draw.ts'
-import { type Application, type Feature, Violation, verify } from '../harness/feature.ts'
+import type { Application, Feature } from '../harness/feature.ts'
 import { follow, isPending, readEffects } from '../harness/handler.ts'
+import { Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees, timedGuarantees } from './guarantees.ts'
@@ -199,6 +200,7 @@ class JobsApplication implements Application<Operation> {
   #record({ behaviour }: Add, options: JobOptions, at: number): Job {
     const { jobs, setup } = this.#history
     const number = jobs.length
+    const dueMs = Number(options.runAt ?? Date.now() + (options.delayMs ?? 0))
     const job: Job = {
       name: `job ${number}`,
       number,
@@ -207,7 +209,8 @@ class JobsApplication implements Application<Operation> {
       options,
       key: options.key ?? setup.queue.key?.(number),
       addedMs: Date.now(),
-      dueMs: Number(options.runAt ?? Date.now() + (options.delayMs ?? 0)),
+      dueMs,
+      expiryMs: Math.max(dueMs, Date.now()) + (options.expiresInMs ?? Infinity),
       rank: (options.runAt ?? options.delayMs ?? options.debounce) === undefined ? number : undefined,
       attempts: [],
     }
@@ -224,6 +227,8 @@ class JobsApplication implements Application<Operation> {
       if (earlier) earlier.mergedInto = job
     } else if (added.isDuplicate) job.duplicateOf = earlier
     this.#world.log(`${job.name} is ${added.isDuplicate ? 'a duplicate of' : 'added as'} ${added.id}`)
+    // A caller of `result` removes its expired job, so most of them are left to the workers.
+    if (job.options.expiresInMs !== undefined && job.number % 4 !== 0) return
     job.reply = follow(this.#world, job.name, added.result())
   }
 
@@ -253,6 +258,7 @@ class JobsApplication implements Application<Operation> {
           key: letter.key,
           addedMs: Date.now(),
           dueMs: Date.now(),
+          expiryMs: Infinity,
           rank: letter.rank === undefined ? undefined : jobs.length + at,
           attempts: [],
         }

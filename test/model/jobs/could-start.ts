@@ -17,8 +17,11 @@ export function couldStart(
   if (state === undefined || !to.open.has(job) || from.isPaused || to.isPaused) return false
   const { work, perKey } = setup
   const hasStarted = (each: Job): boolean => each.attempts.some(({ startMs }) => startMs <= to.atMs)
-  const isRunning = ({ startMs, endMs, abortMs }: Attempt): boolean =>
+  const isHandled = ({ startMs, endMs, abortMs }: Attempt): boolean =>
     startMs <= to.atMs && Math.min(endMs, abortMs + (work.graceMs ?? DEFAULT_GRACE_MS)) >= from.atMs
+  // The jobs of a batch run until its handler has returned.
+  const running = new Set(calls.filter((call) => call.some(isHandled)).flat())
+  const isRunning = (attempt: Attempt): boolean => running.has(attempt)
   const usesRate = (attempts: readonly Attempt[], perSecond: number | undefined): boolean =>
     perSecond !== undefined &&
     attempts.some(({ startMs }) => startMs <= to.atMs && startMs + 1_000 / perSecond > from.atMs)

@@ -1,6 +1,6 @@
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
-import type { Guarantees } from '../harness/feature.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
 import { type History, type Job, resultOf } from './history.ts'
 
@@ -113,9 +113,12 @@ export const timedGuarantees: Guarantees<History> = {
     observations,
   }) {
     const fillMs = setup.batch ? (setup.batch.waitMs ?? 0) : 0
-    for (const { name, attempts, addedMs, dueMs, options, cancelled = Infinity } of jobs) {
-      const expiryMs = Math.max(addedMs, dueMs) + (options.expiresInMs ?? Infinity) + world.skewMs + fillMs
-      if (world.crashes.length === 0 && attempts[0] && attempts[0].startMs > expiryMs + 1)
+    for (const { name, attempts, dueMs, expiryMs, cancelled = Infinity } of jobs) {
+      if (
+        world.crashes.length === 0 &&
+        attempts[0] &&
+        attempts[0].startMs > expiryMs + world.skewMs + fillMs + 1
+      )
         yield `${name} had expired`
       for (const { start, startMs } of attempts) {
         if (startMs < dueMs - world.skewMs) yield `${name} was not due`
@@ -192,10 +195,15 @@ function possibleEnds(history: History, job: Job): string[] {
   return ends
 }
 
-function mayFail({ world, setup: { work } }: History, job: Job): boolean {
-  const failures = job.attempts.filter((each) => each.outcome === 'throws' || each.abortMs < Infinity).length
+function mayFail({ world, calls, setup: { work } }: History, job: Job): boolean {
+  // A timeout applies to the whole batch.
+  const isAborted = (attempt: Attempt): boolean =>
+    calls.some((call) => call.includes(attempt) && call.some(({ abortMs }) => abortMs < Infinity))
+  const failures = job.attempts.filter((each) => each.outcome === 'throws' || isAborted(each)).length
   if (failures > 0 && (work.onError === deadLetter || work.onError === skip)) return true
-  const crashes = world.crashes.filter(({ atMs }) => atMs >= job.addedMs)
+  const crashes = world.crashes.filter(
+    ({ atMs, line }) => atMs >= job.addedMs && line < (job.deadLettered ?? Infinity),
+  )
   // Jobs that crash their workers cannot fail a sound job, unless it has only one attempt.
   const isBystander = failures === 0 && crashes.every(({ by }) => by !== undefined && by !== job.name)
   return failures + crashes.length >= (work.attempts ?? 5) && (!isBystander || work.attempts === 1)

@@ -13,6 +13,8 @@ export interface Job extends Work {
   readonly key: string | undefined
   readonly addedMs: number
   dueMs: number
+  /** `retry` makes a delayed job due earlier, and leaves this deadline as it is. */
+  readonly expiryMs: number
   /** Of two jobs, the one with the lower rank was enqueued first. Undefined if its order is not promised. */
   rank: number | undefined
   /** An add in a transaction returns nothing, so its id is known only once the job is seen. */

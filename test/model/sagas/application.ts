@@ -1,8 +1,9 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import { pick } from '../harness/draw.ts'
-import { type Application, type Feature, verify } from '../harness/feature.ts'
-import { follow, isPending, never, readEffects } from '../harness/handler.ts'
+import { DAY_MS, pick } from '../harness/draw.ts'
+import type { Application, Feature } from '../harness/feature.ts'
+import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/handler.ts'
+import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
@@ -14,6 +15,13 @@ export const sagas: Feature<Setup, Operation> = {
   operation,
   permanentRows: /^\+queue\/[^/]+\/(limits|gate)\b|^\+saga\/\w+\/in\/\/tasks\b/,
   create: (world, drawn) => new SagasApplication(world, drawn),
+}
+
+/** Only a compensation that still fails after a day may need an operator. */
+function needsOperator({ actions }: Run): boolean {
+  return actions.some(({ undo }) =>
+    undo?.attempts.some((each) => !hasSucceeded(each) && each.endMs >= undo.attempts[0]!.startMs + DAY_MS),
+  )
 }
 
 /** Operates two sagas that use the same ids, the same child saga and the same queue. */
@@ -63,6 +71,12 @@ class SagasApplication implements Application<Operation> {
   async finish(): Promise<string[]> {
     const open = this.#history.runs.filter(({ reply }) => isPending(reply))
     for (const run of open) if (!run.isDuplicate) await this.#send(run)
+    if (open.some(needsOperator)) {
+      for (const name of ['child', 'order', 'trip']) {
+        const saga = this.#sagaOf(this.#world.observer, name)
+        for await (const { id } of saga.list({ state: 'stuck' })) await saga.get(id).retry()
+      }
+    }
     return open.map(({ name }) => name)
   }
 

@@ -1,6 +1,6 @@
 import { deadLetter, skip } from '../harness/draw.ts'
-import type { Guarantees } from '../harness/feature.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
 import { failAtOnce } from './generator.ts'
 import type { Action, History, Run } from './history.ts'
 

@@ -1,5 +1,5 @@
-import type { Guarantees } from '../harness/feature.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
 

@@ -1,6 +1,6 @@
 import { deadLetter, skip } from '../harness/draw.ts'
-import type { Guarantees } from '../harness/feature.ts'
 import { hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
 import type { Setup } from './generator.ts'
 
 /** One event in one consumer group. */
