@@ -121,7 +121,7 @@ function checkJobLog(job: number, log: readonly number[], dead: ReadonlySet<numb
 }
 
 /**
- * Checks the concurrency limit and job order of one key. A job counts as running at least from its first entry in the
+ * Checks the concurrency limit and job order of one key. A slot's holder counts as running at least from its first entry in the
  * key's log to its last. The `sequenced` jobs were added one after another, so they must start in the order of their
  * values.
  */
@@ -140,10 +140,10 @@ function checkKeyLog(
         const jobs = [...active].join(', ')
         report(
           'exceeded-limit',
-          `The key "${key}" has the limit ${limitOf(key)}, but the jobs ${jobs} overlapped.`,
+          `The key "${key}" has the limit ${limitOf(key)}, but the ${limitOf(key) === 1 ? 'jobs' : 'attempts'} ${jobs} overlapped.`,
         )
       }
-      if (sequenced.has(job)) {
+      if (limitOf(key) === 1 && sequenced.has(job)) {
         if (job < latest)
           report(
             'overtaken-job',

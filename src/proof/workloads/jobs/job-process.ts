@@ -48,6 +48,13 @@ export const SEQUENCE_LENGTH = 3
 /** The `perKey.concurrency` of the queue that has this key. */
 export const limitOf = (key: string): number => (key.startsWith(TENANT) ? 2 : 1)
 
+/**
+ * What occupies a slot of a key: a job with all its retries if there is one slot, and otherwise one attempt. The number
+ * of an attempt is the job's value, followed by the last six digits of its token.
+ */
+const slotHolderOf = (key: string, value: number, token: number): number =>
+  limitOf(key) === 1 ? value : value * 1e6 + (token % 1e6)
+
 /** Whether the job is marked complete in the same transaction as its effect. Otherwise the effect may be repeated. */
 export const isConfirmed = (value: number): boolean => value % 2 === 0
 
@@ -72,7 +79,7 @@ export const KEY_LOG = 'key '
 
 /**
  * A process that adds jobs, and runs three workers. Handlers write two kinds of logs for the checker. A job's log has
- * the fencing token of each attempt, and the negated token for each effect. A key's log has the job's value at the
+ * the fencing token of each attempt, and the negated token for each effect. A key's log has the slot's holder at the
  * start and at the end of each attempt, written only while the attempt still owns the job.
  */
 export class JobProcess {
@@ -136,8 +143,7 @@ export class JobProcess {
   }
 
   /**
-   * Adds jobs that must start in order. Each client uses its own job key, because jobs are ordered by their producer's
-   * clock, and the clocks of different clients can disagree.
+   * Adds jobs that must start in order. Each client uses its own job key, because concurrent adds have no order.
    */
   async addSequence(first: number, timeoutMs: number): Promise<void> {
     const all = Array.from({ length: SEQUENCE_LENGTH }, (_, at) => ({ value: first + at }))
@@ -207,7 +213,7 @@ export class JobProcess {
     const log = (tx: Tx, entry: number) =>
       Promise.all([
         this.#append(tx, `${value}`, entry),
-        key !== undefined && this.#append(tx, `${KEY_LOG}${key}`, value),
+        key !== undefined && this.#append(tx, `${KEY_LOG}${key}`, slotHolderOf(key, value, token)),
       ])
     await this.#transactions.run((tx) => log(tx, token), { holding: job, timeoutMs: TRANSACTION_MS })
     if (isHopeless(value) || runtime.random.next() < FAILS_BEFORE) throw new Error('before the effect')
