@@ -1,3 +1,4 @@
+// Long because it is the one entry to every block, and each method documents its guarantee.
 import type { BlockContext, BlockRuntime } from '../blocks/core/block-context.ts'
 import type { Claim } from '../blocks/core/claim/claim.ts'
 import { checkHealth, type Health } from '../blocks/core/health.ts'

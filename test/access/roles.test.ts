@@ -94,7 +94,8 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await expect.poll(async () => (await elsewhere.extent('mails')).end).toEqual([1])
   },
   async 'worker:mail'(dure) {
-    const mail = dure.queue<number, number>('mail')
+    const perKey = { concurrency: 1, perSecond: 500 }
+    const mail = dure.queue<number, number>('mail', { perKey })
     await using _worker = await mail.work(({ data }) => data + 1)
     expect(await (await mail.add(1, { idempotencyKey: 'k' })).result()).toBe(2)
     await mail.schedules.put('tick', { everyMs: 100 }, 1)
@@ -105,7 +106,7 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const keyed = dure.queue<number, number>('mail', {
       // Either worker may get the jobs without a key, so this function must not have one for them.
       key: (data) => (data === 2 ? 'two' : undefined),
-      perKey: { concurrency: 1, perSecond: 500 },
+      perKey,
     })
     await using _keyedWorker = await keyed.work(({ data }) => data + 1)
     for (const job of await keyed.addMany([2, 2, 2])) expect(await job.result()).toBe(3)

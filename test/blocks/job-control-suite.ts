@@ -20,6 +20,7 @@ export function jobControlSuite(clients: () => readonly [Dure, Dure]): void {
     const attempts: Job<number>[] = []
     await using _worker = await served.work((job) => (attempts.push(job) === 1 ? never() : 'second'), {
       timeoutMs: 50,
+      graceMs: 50,
       backoffMs: 0,
     })
     const { id, result } = await queue.add(1)

@@ -94,6 +94,8 @@ export function remoteWorkerSuite(clients: () => readonly [Dure, Dure]): void {
     const [second] = await claim({ max: 10 })
     await queue.get(second.id).cancel()
     expect(await send('heartbeat', ticket(second))).toMatchObject([{ ok: false, code: 'job-cancelled' }])
+    expect(await claim({ max: 10 })).toEqual([])
+    await send('complete', ticket(second))
     expect(await claim({ max: 10 })).toMatchObject([{ data: 'a3' }])
   })
 }

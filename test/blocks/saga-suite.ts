@@ -44,6 +44,7 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
       .work(({ data }) => (data < 0 ? Promise.reject(new Error('bent')) : hang()), {
         attempts: 1,
         concurrency: 2,
+        graceMs: 100,
       })
     const failing = await saga.start([1, -1, 2, 3], { id: 'fails' })
     await expect(failing.result({ waitMs })).rejects.toThrow(/index 1, failed permanently: .*bent/)

@@ -109,6 +109,7 @@ export const operatorTools = {
     'src/blocks/keyspace/value-codec.ts',
     'src/blocks/queue/handle/job-state.ts',
     'src/blocks/queue/queue.ts',
+    'src/blocks/queue/queue-options.ts',
     'src/blocks/saga/saga.ts',
     'src/blocks/saga/saga-run.ts',
     'src/blocks/service/service.ts',

@@ -6,6 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import { countThatFits } from '../../queue/commit-size.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
@@ -85,7 +86,10 @@ export function jobsStep(
         checkJobs(scheduler, { name, queue, inputs, options })
         return []
       },
-      { attempts: 1, ...(typeof undo === 'function' && { undo }) },
+      {
+        onError: (error) => (hasCode(error, 'invalid') ? 'fail' : 'retry'),
+        ...(typeof undo === 'function' && { undo }),
+      },
     )
   return scheduler.track(name, async (call) => {
     if (!scheduler.journal.steps.has(name)) checkJobs(scheduler, { name, queue, inputs, options })
