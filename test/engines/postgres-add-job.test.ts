@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { locationInId } from '../../src/blocks/queue/job-id.ts'
+import { identityOf, locationInId } from '../../src/blocks/queue/job-id.ts'
 import { DATA_BYTES_MAX, decodeJob } from '../../src/blocks/queue/job-rows.ts'
 import { hashOf } from '../../src/blocks/queue/keys/group-rows.ts'
 import { type JobOptions, newJob } from '../../src/blocks/queue/new-jobs.ts'
@@ -78,12 +78,16 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     const { addedAt, order, dueAt } = decodeJob(rows[0]!)
     expect(Math.abs(addedAt - Date.now())).toBeLessThan(60_000)
     // The library builds the same job at the same moment, with the same random digits.
-    const random = { ...nodeTime.random, id: () => Number.parseInt(id.slice(13, 21), 36) } as never
+    const random = { next: () => 0, id: () => Number.parseInt(id.slice(13, 21), 36) } as never
     const captured = { data: utf8(data), moment: { atMs: addedAt, order: order! }, group }
     const expected = newJob({ ...nodeTime, random }, queue, captured, options)
     expect(id).toBe(expected.id)
     const asText = (row: { key: Uint8Array; value?: Uint8Array }) => [text(row.key), text(row.value!)]
-    expect(rows.map(asText)).toEqual(expected.operations.map(asText))
+    // The server has one clock, so its moment identifies a job without the library's random part.
+    const identity = `,"identity":"${identityOf(decodeJob(rows[0]!))}0000"`
+    expect(rows.map(asText)).toEqual(
+      expected.operations.map(asText).map(([key, value]) => [key, value!.replace(identity, '')]),
+    )
     if (idempotencyKey === undefined)
       expect(locationInId(id)).toEqual({ id, dueAt, order, priority, hash: group && hashOf(group) })
     expect(await dure.queue(queue).get(id).state()).toMatchObject({ data: AWKWARD })
