@@ -87,3 +87,34 @@ test('closing a client within its timeout does not free the key of a cancelled h
     await sleep(10_000)
     expect(events).toEqual(['first ends', 'second starts'])
   }))
+
+test('a debounce key waits for every attempt that has timed out', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<string>('sync')
+    const written: string[] = []
+    await queue.work(
+      async ({ data, attempt }) => {
+        await sleep(data === 'old' ? [20_000, 2_000, 10][attempt - 1]! : 10)
+        written.push(data)
+      },
+      { concurrency: 9, timeoutMs: 1_000, backoffMs: 0 },
+    )
+    for (const data of ['old', 'new'])
+      await queue.add(data, { debounce: { key: 'a', delayMs: 100 } }).then(() => sleep(500))
+    await sleep(25_000)
+    expect(written).toEqual(['old', 'old', 'old', 'new'])
+  }))
+
+test('a schedule that skips overlaps waits for its cancelled handler', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue('reports')
+    const ids: string[] = []
+    await queue.work(({ id }) => sleep(ids.push(id) * 20_000), { concurrency: 9 })
+    await queue.schedules.put('a', { everyMs: 5_000 }, 1, { overlap: 'skip' })
+    await sleep(6_000)
+    await queue.get(ids[0]!).cancel()
+    await sleep(13_000)
+    expect(ids).toHaveLength(1)
+    await sleep(15_000)
+    expect(ids).toHaveLength(2)
+  }))

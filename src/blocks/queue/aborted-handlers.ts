@@ -4,7 +4,7 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { awaitRange } from '../core/rows/await-row.ts'
-import { debounceKey } from './debounce.ts'
+import { abortedKey } from './debounce.ts'
 import { rowKey, type StoredJob } from './job-rows.ts'
 import { abortedSlotKey, hashOf, putNotice, putTurn } from './keys/group-rows.ts'
 import { attemptName } from './running-jobs.ts'
@@ -28,8 +28,8 @@ interface Mark {
 }
 
 /** Whether other work has to wait for an aborted handler of this job. */
-export const holdsBackOthers = ({ slot, debounce, callback }: StoredJob): boolean =>
-  slot !== undefined || debounce !== undefined || callback !== undefined
+export const holdsBackOthers = ({ slot, debounce, callback, isExclusive }: StoredJob): boolean =>
+  slot !== undefined || debounce !== undefined || callback !== undefined || isExclusive === true
 
 /** Returns the operations that mark the handler of a claimed job as still running. */
 export function markAborted(
@@ -44,7 +44,7 @@ export function markAborted(
   const hash = slot === undefined ? undefined : hashOf(group!)
   const marks = [rowKey(queue, 'aborted', attemptName(id, version))]
   const turns: Operation[] = []
-  if (debounce !== undefined) marks.push(debounceKey(queue, debounce.key, 'aborted'))
+  if (debounce !== undefined) marks.push(abortedKey(queue, debounce.key, version))
   if (hash !== undefined) {
     marks.push(abortedSlotKey(queue, hash, slot!, version))
     // Workers of 0.3 count the slot, but do not poll for its end.
@@ -81,6 +81,18 @@ export async function isMarkValid(
   return (await store.get(utf8((JSON.parse(text(value)) as Mark).session), call)).exists
 }
 
+/** Whether an aborted handler may be running for a job whose id starts with `idPrefix`. */
+export async function hasAbortedHandler(
+  context: BlockContext,
+  queue: string,
+  idPrefix: string,
+  call?: CallOptions,
+): Promise<boolean> {
+  for await (const row of context.store.range(prefixRange(rowKey(queue, 'aborted', idPrefix)), call))
+    if (await isMarkValid(context, row, call)) return true
+  return false
+}
+
 /** Waits until no aborted handler is running for any job whose id starts with `idPrefix`. */
 export async function awaitAbortedHandlers(
   context: BlockContext,
@@ -94,11 +106,7 @@ export async function awaitAbortedHandlers(
     range,
     { signal },
     {
-      async poll(call) {
-        for await (const row of context.store.range(range, call))
-          if (await isMarkValid(context, row, call)) return undefined
-        return true
-      },
+      poll: async (call) => ((await hasAbortedHandler(context, queue, idPrefix, call)) ? undefined : true),
       pollMs: () => ABORTED_POLL_MS,
       timeoutMessage: () => `handlers of the queue ${queue} are still running`,
     },

@@ -205,3 +205,33 @@ test('a batch whose writes exceed one commit is split without using an attempt',
     expect(await Promise.all(added.map((job) => job.result()))).toEqual(numbers(150))
     expect(logger.events()).toEqual(['batch-too-large'])
   }))
+
+test('a batch that onError snoozes runs again as a batch', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const queue = start().dure.queue<number>('mails')
+    await queue.addMany(numbers(10))
+    const sizes: number[] = []
+    await queue.workMany(
+      (jobs) => (sizes.push(jobs.length) === 1 ? Promise.reject(new Error('429')) : undefined),
+      { size: 10, onError: () => ({ snoozeMs: 1_000 }) },
+    )
+    await eventually(async () => sizes, [10, 10])
+  }))
+
+test('one job that is too large for a commit does not shrink the batches for ever', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const queue = dure.queue<number>('rows')
+    let size = 0
+    await queue.workMany(
+      (jobs) =>
+        dure.transact((tx) => {
+          size = jobs.length
+          for (const { id, data } of jobs)
+            for (const n of numbers(data)) tx.put(dure.keyspace('rows'), `${id} ${n}`, n)
+        }),
+      { size: 4, attempts: 1 },
+    )
+    for (const writes of [200, 1]) await queue.addMany([writes, 1, 1, 1]).then(() => sleep(5_000))
+    expect(size).toBe(4)
+  }))

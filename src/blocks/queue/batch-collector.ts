@@ -71,6 +71,7 @@ export class BatchCollector<Data, Result> implements Batches {
   readonly #queue: string
   readonly #handler: BatchHandler<Data, Result>
   readonly #concurrency: number
+  readonly #sizeMax: number
   /** The batches that have not started, the oldest first. */
   readonly #batches = new Set<Batch<Data, Result>>()
   /** For each job key, the batch that still accepts more jobs. */
@@ -96,6 +97,7 @@ export class BatchCollector<Data, Result> implements Batches {
       )
     checkDelay('waitMs', waitMs)
     this.size = size
+    this.#sizeMax = size
     this.waitMs = waitMs
     this.#context = context
     this.#queue = queue
@@ -278,7 +280,12 @@ export class BatchCollector<Data, Result> implements Batches {
 
   /** Halves the batch size if the handler's writes for a batch did not fit into one commit. */
   #shrinks(err: unknown, count: number): boolean {
-    if (count === 1 || !isCommitTooLarge(err)) return false
+    if (!isCommitTooLarge(err)) return false
+    if (count === 1) {
+      // This job was the cause, and not the size.
+      this.size = this.#sizeMax
+      return false
+    }
     const where = `queue ${this.#queue}`
     this.size = Math.min(this.size, Math.ceil(count / 2))
     logOf(this.#context).warn(

@@ -11,6 +11,7 @@ import type {
   Stored,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
@@ -77,6 +78,15 @@ export const debounceKey = (
   key: string,
   row: 'data' | 'next' | 'run' | 'dead' | 'aborted',
 ): Uint8Array => rowKey(queue, 'debounce', `${row}\0${key}`)
+
+/** The mark of one aborted attempt. Without `token`, it is the prefix of all marks of the debounce key. */
+export const abortedKey = (queue: string, key: string, token: number | '' = ''): Uint8Array =>
+  debounceKey(queue, `${key}\0\0${token}`, 'aborted')
+
+async function hasMark(store: KeyValueStore, prefix: Uint8Array, options?: CallOptions): Promise<boolean> {
+  for await (const _ of store.range(prefixRange(prefix), { ...options, limit: 1 })) return true
+  return false
+}
 
 const withLine = (line: string | number, data: Uint8Array = utf8('')): Uint8Array =>
   concatBytes([utf8(`${line}\n`), data])
@@ -171,9 +181,7 @@ export async function readDebounced<Job extends StoredJob>(
   options?: CallOptions,
 ): Promise<DebouncedJob<Job>> {
   const debounce = job.debounce!
-  const keys = (['data', 'run', 'next', 'aborted'] as const).map((row) =>
-    debounceKey(queue, debounce.key, row),
-  )
+  const keys = (['data', 'run', 'next'] as const).map((row) => debounceKey(queue, debounce.key, row))
   const rows = await getMany(store, keys, options)
   const [latest, started] = rows.slice(0, 2).map(splitLine)
   const isStarted = started?.line === job.id
@@ -194,7 +202,9 @@ export async function readDebounced<Job extends StoredJob>(
     },
     running: { key: keys[1]!, version: rows[1]!.version },
     next: { key: keys[2]!, version: rows[2]!.version },
-    hasPredecessor: (started !== undefined || rows[3]!.exists) && !isStarted,
+    hasPredecessor:
+      !isStarted &&
+      (started !== undefined || (await hasMark(store, abortedKey(queue, debounce.key), options))),
     latest: hasFinalData ? undefined : { key: keys[0]!, version: rows[0]!.version },
   }
 }

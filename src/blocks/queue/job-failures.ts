@@ -90,7 +90,12 @@ export class JobFailures {
         ? postpone(runtime, outcomes.queue, job, nowMs + delayMs)
         : reschedule(outcomes.queue, job, nowMs + delayMs)
     if (decision.action === 'retry' && decision.isSnoozed)
-      return { operations: retry({ ...counted, isSnoozed: !(error instanceof Rebatch) }, decision.delayMs) }
+      return {
+        operations: retry(
+          { ...counted, isSnoozed: error instanceof Snooze && !(error instanceof Rebatch) },
+          decision.delayMs,
+        ),
+      }
     const last = truncated(errorText(error), ERROR_CHARACTERS_MAX)
     const details = errorDetails(error, runtime)
     const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }

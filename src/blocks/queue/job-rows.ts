@@ -145,6 +145,8 @@ export interface JobMetadata {
     | undefined
   /** The name of the row that receives the job's outcome, for the saga that waits for it (`job-callback.ts`). */
   readonly callback?: string | undefined
+  /** Whether the job's schedule skips occurrences while the job's handler runs. */
+  readonly isExclusive?: boolean | undefined
   /** The trace span that added the job, as a W3C `traceparent`. */
   readonly trace?: string | undefined
   /** The job's `key` in the public API. */
@@ -244,6 +246,7 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
     hasProgress: job.hasProgress || job.progress !== undefined || undefined,
     debounce: job.debounce && { key: job.debounce.key, latestAt: job.debounce.latestAt },
     callback: job.callback,
+    isExclusive: job.isExclusive || undefined,
     trace: job.trace,
     group: job.group,
     slot: job.slot,

@@ -85,13 +85,14 @@ export interface Captured {
   readonly group: string | undefined
   readonly keepMs?: number | undefined
   readonly callback?: string | undefined
+  readonly isExclusive?: boolean
 }
 
 /** Validates the options and builds the rows of a job. */
 export function newJob(
   runtime: BlockRuntime,
   queue: string,
-  { data, moment, group, keepMs, callback }: Captured,
+  { data, moment, group, keepMs, callback, isExclusive }: Captured,
   options: JobOptions,
 ): NewJob {
   const { priority = 0, idempotencyKey, expiresInMs } = options
@@ -119,6 +120,7 @@ export function newJob(
   const stored: JobContent = {
     ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
     callback,
+    isExclusive,
     trace: currentTraceParent(),
     identity: isOnce ? newIdentity(runtime, moment) : undefined,
     expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,

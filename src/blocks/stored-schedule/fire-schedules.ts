@@ -4,6 +4,7 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import { limits } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
+import { hasAbortedHandler } from '../queue/aborted-handlers.ts'
 import { countThatFits } from '../queue/commit-size.ts'
 import { findJob } from '../queue/handle/find-job.ts'
 import { nextMoment } from '../queue/job-id.ts'
@@ -58,7 +59,7 @@ export function jobOf(
   expiresInMs: number | undefined = settings.expiresInMs,
 ): NewJob {
   const { key, priority } = settings
-  const captured = { data, moment: nextMoment(runtime), group: key }
+  const captured = { data, moment: nextMoment(runtime), group: key, isExclusive: settings.overlap === 'skip' }
   return newJob(runtime, queue, captured, { priority, expiresInMs, idempotencyKey })
 }
 
@@ -113,7 +114,9 @@ async function plan(firing: Firing, rows: ScheduleRows): Promise<Plan> {
   if (error !== undefined || definition === undefined) return { rows, error }
   const previous = definition.settings.overlap === 'skip' ? state?.lastJobId : undefined
   const overlaps =
-    previous !== undefined && (await findJob(firing.context, firing.queue, previous)).live !== undefined
+    previous !== undefined &&
+    ((await findJob(firing.context, firing.queue, previous)).live !== undefined ||
+      (await hasAbortedHandler(firing.context, firing.queue, `${previous}\0`)))
   try {
     return advance(firing, rows, definition, overlaps)
   } catch (thrown) {

@@ -22,7 +22,7 @@ const lastTurns = new WeakMap<BlockRuntime, Promise<unknown>>()
 /** Waits until no other suspect of any queue runs in this process, or the signal fires. Disposing ends the turn. */
 export async function awaitTurn(
   runtime: BlockRuntime,
-  { losses = 0 }: ClaimedJob,
+  { losses = 0 }: Pick<ClaimedJob, 'losses'>,
   signal: AbortSignal,
 ): Promise<Disposable> {
   const previous = lastTurns.get(runtime) ?? Promise.resolve()
