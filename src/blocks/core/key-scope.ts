@@ -3,6 +3,7 @@ import { text } from '../../foundation/bytes.ts'
 
 /** Separates the idempotency records of a saga step from those of its compensation, and of other runs with its id. */
 export interface KeyScope {
+  readonly isUndo: boolean
   /**
    * Returns the key to store. `target` is a kind of call, or the prefix (`+…`) of the row that has the key as its id.
    * `row` is a row that lists the key.

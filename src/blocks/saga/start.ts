@@ -1,10 +1,10 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { toJson } from '../../foundation/to-json.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { scopedId } from '../core/key-scope.ts'
+import { keyScopes, resolvedId, scopedId } from '../core/key-scope.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
@@ -65,11 +65,14 @@ export async function newSaga(
   { id: givenId, input, key: explicitKey, parent }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(givenId)
-  const id = parent === undefined ? scopedId(rowKey(name, 'run'), givenId) : givenId
   const moment = nextMoment(context.runtime)
   const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), () =>
     keyOf(keys, input as never, explicitKey),
   )
+  const repeated = keyScopes.getStore()?.isUndo
+    ? await repeatedId(context, name, givenId, encoded)
+    : undefined
+  const id = parent === undefined ? (repeated ?? scopedId(rowKey(name, 'run'), givenId)) : givenId
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
   const run: RunRecord = {
@@ -83,6 +86,18 @@ export async function newSaga(
     ...(trace && { trace }),
   }
   return startOf(name, id, run, encoded)
+}
+
+/** An undo that repeats its step's `start` with the same input wants that saga's handle, and not a second saga. */
+async function repeatedId(
+  { store }: BlockContext,
+  name: string,
+  givenId: string,
+  input: Uint8Array,
+): Promise<string | undefined> {
+  const id = resolvedId(rowKey(name, 'run'), givenId)
+  const { value } = await store.get(rowKey(name, 'log', id, ''))
+  return value !== undefined && equalBytes(value, input) ? id : undefined
 }
 
 export function startOf(name: string, id: string, run: RunRecord, encoded: Uint8Array): SagaStart {

@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { isStepFailure } from '../step/step-result.ts'
@@ -69,9 +70,12 @@ export function blockedStep(
     .filter(([, { inside }]) => inside === undefined)
     .sort(([, left], [, right]) => left.order - right.order)
   const frontier = frontierOf(journal)
-  if (frontier.length > 0 && !frontier.some(hasReturned)) {
+  const added = steps.slice(steps.findLastIndex(([name]) => frontier.includes(name)) + 1)
+  // If the function is past a later wait, then new code has removed the frontier.
+  const isRemoved =
+    !isBug(error) && added.some(([name, { untilMs }]) => untilMs !== undefined && hasReturned(name))
+  if (frontier.length > 0 && !frontier.some(hasReturned) && !isRemoved) {
     // A step that new code has added may fail the saga, like any other step.
-    const added = steps.slice(steps.findLastIndex(([name]) => frontier.includes(name)) + 1)
     if (originOf(error) === 'step' && added.some(([, { end = {} }]) => 'failed' in end)) return undefined
     return unreachedStep(journal, called) ?? frontier[0]
   }
@@ -80,7 +84,32 @@ export function blockedStep(
   const passed = steps.findLastIndex(
     ([name, { untilMs }]) => (untilMs !== undefined || frontier.includes(name)) && hasReturned(name),
   )
-  return steps.slice(passed + 1).find(([name]) => !called.has(name))?.[0]
+  return steps.find(
+    ([name], at) => !called.has(name) && (at > passed || (!isRemoved && frontier.includes(name))),
+  )?.[0]
+}
+
+/** Whether JavaScript itself raises such errors for faulty code, so that this is unlikely to be a decision to fail. */
+const isBug = (error: unknown): boolean =>
+  types.isNativeError(error) && (error instanceof TypeError || error instanceof ReferenceError)
+
+/**
+ * Like `blockedStep`, for a run that has only replayed its journal. The previous worker may have been in a step without a
+ * record. A shutdown stores its name, but after a crash only the kind of error shows that the code is at fault.
+ */
+export function interruptedStep(
+  { run, steps, claimed }: Journal,
+  error: unknown,
+  called: ReadonlyMap<string, unknown>,
+): string | undefined {
+  if (originOf(error) === 'step') return undefined
+  const step = run.interrupted?.generation === run.generation ? run.interrupted?.step : undefined
+  if (step !== undefined && !called.has(step)) return step
+  const last = [...called.keys()].at(-1)
+  const isResumed = claimed.isRecovered || run.replayFailures !== undefined
+  return isResumed && last !== undefined && steps.get(last)?.end !== undefined && isBug(error)
+    ? `after ${last}`
+    : undefined
 }
 
 export const describeReplayFailure = ({ error, step }: ReplayFailure): string =>

@@ -12,7 +12,13 @@ import { CompletionOrder, rankOf } from './completion-order.ts'
 import { InFlight, never } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
 import { type EventTime, nextIteration, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
-import { blockedStep, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
+import {
+  blockedStep,
+  interruptedStep,
+  originOf,
+  type ReplayFailure,
+  unreachedStep,
+} from './replay-failure.ts'
 import { StepCalls } from './step-calls.ts'
 
 const STEPS_MAX = 10_000
@@ -62,6 +68,8 @@ export class StepScheduler {
   /** The error that stopped this replay, if the saga is to be retried later instead of compensated. */
   replayFailure: ReplayFailure | undefined
   #order: number
+  /** Whether this run has begun or continued a step, instead of only replaying it. */
+  #hasAdvanced = false
   /** The error that ends the run after `run.cancel`. */
   cancellation: Error | undefined
 
@@ -149,6 +157,11 @@ export class StepScheduler {
     await nextIteration(this.context.runtime)
     if (this.inFlight.isOver || hasLost(call.frame.branch)) return never()
     this.register(call)
+    this.calls.warnOnce(
+      'step-skipped',
+      call.name,
+      `the step ${call.name} was added after a saga had passed it, so the compensation gets a truthy placeholder as its result: check that no undo depends on it`,
+    )
     return missingResult(call.name) as Result
   }
 
@@ -160,7 +173,8 @@ export class StepScheduler {
   retriesAfter(error: unknown, lock?: string): boolean {
     const step =
       lock === undefined && !this.isReplayOnly
-        ? blockedStep(this.journal, error, this.compensations, this.returnedSteps())
+        ? (blockedStep(this.journal, error, this.compensations, this.returnedSteps()) ??
+          (this.#hasAdvanced ? undefined : interruptedStep(this.journal, error, this.compensations)))
         : unreachedStep(this.journal, this.compensations, lock)
     return (
       step !== undefined && (lock === undefined || originOf(error) !== 'step') && this.failReplay(error, step)
@@ -219,6 +233,7 @@ export class StepScheduler {
     fields: Partial<StepRecord> = {},
   ): Promise<StepRecord> {
     if (this.#replayed !== undefined) return never()
+    this.#hasAdvanced ||= existing?.kind !== 'sleep'
     const inside = call.frame.handler?.step
     const locks = withOuter(call.frame.lock).map(({ name }) => name)
     const record = {

@@ -21,17 +21,22 @@ export function callChild<Input, Result>(
 ): Promise<Result> {
   return scheduler.track(name, async (call) => {
     const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
+    // New code may call another saga under this step's name, so the journal says which child to compensate.
     const existing = scheduler.register(
       call,
       compensationOf({
-        undo: () => compensateChild(scheduler.context, scheduler.journal, { saga: kind.name, step: name }),
+        undo: () =>
+          compensateChild(scheduler.context, scheduler.journal, {
+            saga: scheduler.journal.steps.get(name)?.child?.saga ?? kind.name,
+            step: name,
+          }),
       }),
     )
     if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
     const record = await startChild(scheduler, call, existing, kind, input)
     const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => ({
       end: isEndReference(data)
-        ? await readChildEnd(scheduler, kind.name, record.child!.id)
+        ? await readChildEnd(scheduler, record.child!.saga, record.child!.id)
         : (data as StepEnd),
     }))
     return resultOf<Result>(name, end)
@@ -55,6 +60,14 @@ async function startChild(
     scheduler.write(() => journal.withRetries(send))
   const [created] = await scheduler.write(() => creating)
   const find = () => request(() => findChild(kind.context.store, journal, { saga: kind.name, step }))
+  const earlier = existing?.child
+  if (earlier !== undefined && earlier.saga !== kind.name) {
+    const { exists } = await request(() =>
+      findChild(kind.context.store, journal, { saga: earlier.saga, step }),
+    )
+    if (exists || hasChildEnded(journal, step)) return scheduler.begin(call, existing, fields)
+    await scheduler.write(() => journal.write(step, { ...existing!, child: { ...earlier, saga: kind.name } }))
+  }
   let record = existing
   for (let found = existing && (await find()); ; found = await find()) {
     const child = { saga: kind.name, id: found?.id ?? childId(parent) }

@@ -1,4 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { DEFAULT_ATTEMPTS } from '../../core/failure-policy.ts'
+import { awaitTurn } from '../../queue/claim/suspects.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
@@ -47,11 +49,15 @@ async function attemptAndStore(
 ): Promise<StepRecord> {
   const { name } = call
   const { lagMs } = scheduler.lagOf(call)
-  const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) =>
-    scheduler.calls.runHandler({ step: name, isCompensation: false, signal }, inside)
+  const { claimed } = scheduler.journal
+  const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) => {
+    const handler = { step: name, isCompensation: false, signal }
+    claimed.handlers.add(handler)
+    return scheduler.calls.runHandler(handler, inside).finally(() => claimed.handlers.delete(handler))
+  }
   // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
   // that loses the claim counts as failed.
-  const { isRecovered } = scheduler.journal.claimed
+  const { isRecovered } = claimed
   const isSuspect = isRecovered || before.isAttempting !== undefined
   const wasLost = isRecovered && before.isAttempting === true
   const attempt = {
@@ -65,6 +71,13 @@ async function attemptAndStore(
   }
   call.isRunning = true
   try {
+    // Another crash would fail this step, so it runs apart from other suspects. After two, the whole saga does.
+    const isAtRisk =
+      claimed.losses === 1 &&
+      !wasLost &&
+      call.frame.handler === undefined &&
+      (before.failures ?? 0) + 1 >= (options.attempts ?? DEFAULT_ATTEMPTS)
+    using _turn = isAtRisk ? await awaitTurn(scheduler.context.runtime, claimed, claimed.signal) : undefined
     if (isSuspect && !wasLost)
       await scheduler.write(() => scheduler.journal.write(name, { ...before, isAttempting: true }))
     const attempted = await scheduler.timeline.whileRunning(lagMs ?? 0, () =>

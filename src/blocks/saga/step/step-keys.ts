@@ -1,7 +1,7 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 import { type KeyScope, keyScopes } from '../../core/key-scope.ts'
 import type { Journal } from '../storage/journal.ts'
-import { fitKey, identityOf, stepKey } from '../storage/saga-rows.ts'
+import { fitKey, identityOf, type StepRecord, stepKey } from '../storage/saga-rows.ts'
 
 /** The most key uses that a step's record lists. */
 const USES_MAX = 16
@@ -14,9 +14,9 @@ const USES_MAX = 16
 export class StepKeys implements KeyScope {
   readonly key: string
   readonly undoKey: string
+  readonly isUndo: boolean
   readonly #journal: Journal
   readonly #name: string
-  readonly #phase: 'step' | 'undo'
   readonly #outer = keyScopes.getStore()
   /** The stored keys, by target and given key. */
   readonly #uses = new Map<string, string>()
@@ -24,7 +24,7 @@ export class StepKeys implements KeyScope {
   constructor(journal: Journal, name: string, phase: 'step' | 'undo') {
     this.#journal = journal
     this.#name = name
-    this.#phase = phase
+    this.isUndo = phase === 'undo'
     this.key = stepKey(journal.claimed.saga, journal.claimed.id, name, journal.run.generation)
     this.undoKey = fitKey(`undo:${this.key}`)
   }
@@ -41,17 +41,22 @@ export class StepKeys implements KeyScope {
     claimed.keyTargets.add(
       target.startsWith('+') ? target + key.slice(0, key.indexOf(own)) + own : (row ?? target),
     )
+    // The id of a job or a saga is used as a key in turn, so it must also differ from the step's ids in other queues.
+    const isSameUse = (use: string): boolean =>
+      use === target + key || (target.startsWith('+') && use.endsWith(`\0${key}`))
     const mayRepeatStep =
-      this.#phase === 'undo' &&
-      own === this.key &&
-      (steps.get(this.#name)?.keyUses?.includes(target + key) ?? run.scopesUndo)
+      this.isUndo && own === this.key && (steps.get(this.#name)?.keyUses?.some(isSameUse) ?? run.scopesUndo)
     const stored = mayRepeatStep ? withSuffix(key, `~undo~${identityOf(run)}`) : this.#inRun(key)
     this.#uses.set(target + key, stored)
     return stored
   }
 
   find(target: string, id: string): string {
-    if (this.#ownKeyIn(id) === undefined) return this.#outer?.find(target, id) ?? id
+    const { run, steps, claimed } = this.#journal
+    const hasUsed = ([name, { keyUses }]: readonly [string, StepRecord]): boolean =>
+      keyUses?.includes(target + id) ?? id.includes(stepKey(claimed.saga, claimed.id, name, run.generation))
+    const isOfOtherStep = run.isIdReused && [...steps].some(hasUsed)
+    if (this.#ownKeyIn(id) === undefined && !isOfOtherStep) return this.#outer?.find(target, id) ?? id
     return this.#uses.get(target + id) ?? this.#inRun(id)
   }
 

@@ -55,10 +55,14 @@ export interface ClaimedSaga {
   readonly task: BackgroundTask
   /** Whether the previous worker lost its claim. */
   readonly isRecovered: boolean
+  /** How many workers in a row have lost it. */
+  readonly losses: number
   /** How long to wait for a handler to return after its timeout. */
   readonly graceMs: number
   /** Additions to `RunRecord.keyTargets`, which are stored when the claim ends. */
   readonly keyTargets: Set<string>
+  /** The calls of step handlers that have not returned. */
+  readonly handlers: Set<{ readonly step: string }>
 }
 
 /**

@@ -78,6 +78,10 @@ export interface RunRecord {
   readonly frontier?:
     | { readonly generation: number | undefined; readonly orders: readonly number[] }
     | undefined
+  /** The step that a shutdown interrupted, and the end of its grace period if its handler had not returned. */
+  readonly interrupted?:
+    | { readonly step: string; readonly generation: number | undefined; readonly untilMs: number }
+    | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
   /** The same saga, which may compensate this one. Unlike `parent`, it stays after the end was reported. */

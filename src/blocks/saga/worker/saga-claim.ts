@@ -26,8 +26,10 @@ export class SagaClaim implements ClaimedSaga {
   readonly claim: Comparison
   readonly task: BackgroundTask
   readonly isRecovered: boolean
+  readonly losses: number
   readonly graceMs: number
   readonly keyTargets = new Set<string>()
+  readonly handlers: ClaimedSaga['handlers'] = new Set()
   readonly #context: BlockContext
   readonly #job: Job<unknown>
   readonly #controller = new AbortController()
@@ -48,6 +50,7 @@ export class SagaClaim implements ClaimedSaga {
     this.saga = name
     this.graceMs = graceMs
     this.isRecovered = job.attempt > 1
+    this.losses = job.attempt - 1
     // The lost attempt may have passed its key to any call.
     if (this.isRecovered) this.keyTargets.add('unknown')
     this.id = job.id
@@ -89,9 +92,10 @@ export class SagaClaim implements ClaimedSaga {
    */
   async release(reason: DureError): Promise<void> {
     this.#isReleasing = true
+    const [running] = this.handlers
     this.#controller.abort(reason)
     try {
-      await this.task.retry(this.#job.signal, () => this.#enqueue())
+      await this.task.retry(this.#job.signal, () => this.#enqueue(running?.step))
     } catch (err) {
       const where = `saga ${this.saga}/${this.id}`
       const message = `${where}: could not be released, and passes to another worker when the lease of this process ends: ${errorText(err)}`
@@ -115,7 +119,7 @@ export class SagaClaim implements ClaimedSaga {
    * could make the in-memory copy stale. The row is written back to bump its version, which invalidates the
    * journals that other workers have cached.
    */
-  async #enqueue(): Promise<void> {
+  async #enqueue(step: string | undefined): Promise<void> {
     const { store, runtime } = this.#context
     const { saga, id, claim } = this
     const key = rowKey(saga, 'run', id)
@@ -125,12 +129,19 @@ export class SagaClaim implements ClaimedSaga {
       const run = readRun(stored, `the saga ${saga}/${id}`)
       // The saga has ended or is stuck, so the claim has ended too.
       if (run.phase !== 'running' && run.phase !== 'undoing') return
+      const graceEndsAt = this.handlers.size === 0 ? 0 : Math.ceil(runtime.clock.wallMs() + this.graceMs)
+      const untilMs = Math.max(graceEndsAt, run.interrupted?.untilMs ?? 0)
+      const interrupted = step === undefined ? run.interrupted : { step, generation: run.generation, untilMs }
       const result = await store.commit({
         comparisons: [claim, { key, version: stored.version }],
         operations: [
           ...this.leave(),
           ...enqueueSaga(saga, id, run, runtime.clock.wallMs()),
-          { kind: 'put', key, value: utf8(JSON.stringify(withKeyTargets(run, this.keyTargets))) },
+          {
+            kind: 'put',
+            key,
+            value: utf8(JSON.stringify(withKeyTargets({ ...run, interrupted }, this.keyTargets))),
+          },
         ],
       })
       if (result.committed || result.found[0] !== claim.version) return

@@ -419,6 +419,9 @@ export class SagaRunner {
    * replays.
    */
   async #compensate(journal: Journal, execution: Execution | undefined): Promise<boolean> {
+    const { interrupted } = journal.run
+    if (interrupted !== undefined && interrupted.untilMs > this.#context.runtime.clock.wallMs())
+      return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
     const isEnough = stepsToCompensate(journal).every(
       ([name]) => execution?.compensations.get(name) !== undefined,
     )
