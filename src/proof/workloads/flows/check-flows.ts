@@ -83,7 +83,7 @@ function* problemsOf(
       ]
     for (let index = 0; state === 'done' && id !== 'loop' && index < jobCountOf(saga); index++) {
       const result = results.get(id)?.[index]
-      if (result !== resultOf(saga, index) && !(result === null && isConfirmed(index)))
+      if (result !== resultOf(saga, index))
         yield ['changed-result', `The saga ${id} got ${result} from its job ${index}.`]
       if (isConfirmed(index) && !effects.has(`${id}/${index}`))
         yield ['half-done-saga', `The saga ${id} is done, and its job ${index} had no effect.`]

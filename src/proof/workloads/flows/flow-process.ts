@@ -27,10 +27,7 @@ const LONG_JOURNAL = 34
 export const jobCountOf = (saga: number): number => (saga % 8 === 2 ? 65 : 1 + (saga % 4))
 /** Whether the first job of the saga is dead-lettered. */
 export const alwaysFails = (saga: number): boolean => saga % 5 === 3
-/**
- * Whether the job records its effect in the transaction that completes it (`tx.confirm`). If its process dies right
- * after that commit, the job's return value is lost.
- */
+/** Whether the job records its effect and its result in the transaction that completes it (`tx.confirm`). */
 export const isConfirmed = (index: number): boolean => index % 16 === 0 || index === 1
 export const resultOf = (saga: number, index: number): number => saga * 1_000 + index
 
@@ -154,7 +151,7 @@ export class FlowProcess {
     await this.#transactions.run(async (tx) => {
       const key = `${saga}/${index}`
       tx.put(this.#effects, key, ((await tx.get(this.#effects, key)).value ?? 0) + 1)
-      tx.confirm(job)
+      tx.confirm(job, { result: resultOf(saga, index) })
     })
     await sleep(runtime, runtime.random.integer(0, WORK_MS_MAX))
     return resultOf(saga, index)
