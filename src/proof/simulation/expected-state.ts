@@ -74,8 +74,8 @@ export class ExpectedState {
   readonly #counts = new Map<string, number>()
   readonly #expiredPerEntryMax: number
   readonly #events: StepEvents
-  /** Keys whose TTL may expire during a run. */
-  readonly #timed = new Set<string>()
+  /** Keys whose TTL may expire during a run, with that TTL. */
+  readonly #timed = new Map<string, number>()
   /** Expired leases that still have keys. */
   readonly #over = new Set<LeaseId>()
   /**
@@ -93,6 +93,11 @@ export class ExpectedState {
   /** Whether nothing is left that can expire in this run. */
   get isStill(): boolean {
     return this.#timed.size === 0 && this.leases.size === 0
+  }
+
+  /** The shortest TTL of the keys that have yet to expire in this run. */
+  get shortestTtlMs(): number {
+    return Math.min(...this.#timed.values())
   }
 
   step(index: number, command: Command, result: CommandResult, changes: readonly WireChange[]): void {
@@ -208,7 +213,7 @@ export class ExpectedState {
 
   #firstDue(ending: LeaseId | undefined): string | undefined {
     for (const id of this.#over) if (id !== ending) return `keys of lease ${id}`
-    for (const key of this.#timed) if (this.#isDue(this.rows.get(key)!)) return key
+    for (const key of this.#timed.keys()) if (this.#isDue(this.rows.get(key)!)) return key
     return undefined
   }
 
@@ -278,7 +283,7 @@ export class ExpectedState {
         throw new UnexpectedStep(`entry ${index} reported a different value for ${key}`)
       const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : this.logTimeMs + ttlMs
       this.rows.set(key, { version: result.version, value, expiresAtMs, lease })
-      if (ttlMs !== undefined && ttlMs < LONG_TTL_MS) this.#timed.add(key)
+      if (ttlMs !== undefined && ttlMs < LONG_TTL_MS) this.#timed.set(key, ttlMs)
       if (lease !== undefined) this.leases.get(lease)!.keys.add(key)
     }
   }

@@ -102,6 +102,8 @@ export class Churn {
       // Base the deadline on the longest TTL of any remaining lease, because the main workload may use TTLs above
       // `EXPIRY_TTL_MS_MAX`.
       const ttls = [...leases.values()].map(({ ttlMs }) => ttlMs)
+      // A key is not overdue before its own TTL has passed.
+      if (leases.size === 0) ttls.push(this.truth.expected.shortestTtlMs)
       const goneMs = this.#askedMs + Math.max(EXPIRY_TTL_MS_MAX, ...ttls) + GONE_WITHIN_MS
       if (this.#world.nowMs <= goneMs) return false
       throw this.#world.failure(new BrokenInvariant('expired leases and keys are removed', this.unfinished!))
