@@ -15,7 +15,7 @@ import {
 } from '../job-outcome.ts'
 import { decodeJobOrError, decodeMetadata, isExpired, kindOf, rowKey, withoutLabel } from '../job-rows.ts'
 import { cancellationOf } from './end-job.ts'
-import { findJob, type JobRows } from './find-job.ts'
+import { findJob, type JobRows, scanFor } from './find-job.ts'
 import { isResultPending, type QueueReader } from './job-state.ts'
 
 /** How often to check that the worker of a pending result is alive. No row of the queue changes when it dies. */
@@ -81,7 +81,7 @@ class OutcomePoller {
   }
 
   /** Returns the job's outcome, or undefined if it is yet to come. */
-  async poll(call: CallOptions): Promise<JobOutcome | undefined> {
+  async poll(call: CallOptions, hasScanned = false): Promise<JobOutcome | undefined> {
     const { context, queue, scannedRowsMax } = this.#reader
     const { id, identity, isAdded } = this.#job
     const rows = await findJob(context, queue, id, call, isAdded ? scannedRowsMax : 0)
@@ -107,8 +107,11 @@ class OutcomePoller {
     // A generated id is never added again. Its time also tells it apart from an idempotency key of the same form.
     const ageMs = context.runtime.clock.wallMs() - (locationInId(id)?.dueAt ?? 0)
     const isGenerated = ageMs > UNCOMMITTED_MS_MAX && ageMs < limits.ttlMsMax
-    if (isAdded || rows.hasEnded || isGenerated) throw unknownJob(queue, id)
-    return undefined
+    if (rows.hasEnded || hasScanned) throw unknownJob(queue, id)
+    if (!isAdded && !isGenerated) return undefined
+    // A process of 0.2 moves a job without recording where. If the scan misses it, it may have ended meanwhile.
+    const location = await scanFor(context, queue, id, { ...call, limit: scannedRowsMax })
+    return location === undefined ? this.poll(call, true) : undefined
   }
 
   async #pollLive(

@@ -91,7 +91,7 @@ export function decodeLocator({ value }: StoredRow): {
  * Finds a job added by an older Dure version, which did not record job positions, by scanning the queue's row keys. If
  * the first `limit` rows include no job from an older version, the queue is assumed to have no such jobs.
  */
-async function scanFor(
+export async function scanFor(
   { store }: BlockContext,
   queue: string,
   id: string,
