@@ -20,13 +20,22 @@ import { closeCompiler } from '../../tidy/read-project.ts'
  * ```
  *
  * `settings` is a tsconfig.json that includes the entries. What is below an exported type is listed under its name alone; with
- * `named`, under the names of these types alone: an earlier release exported fewer of them.
+ * `named`, under the names of these types alone: an earlier release exported fewer of them. With `wanted`, paths that lead to
+ * none of these names are not followed, because the number of paths grows exponentially.
  */
-export function readNames(root: string, settings: string, named?: ReadonlySet<string>): string[] {
+export function readNames(
+  root: string,
+  settings: string,
+  named?: ReadonlySet<string>,
+  wanted?: readonly string[],
+): string[] {
+  const paths = wanted?.flatMap((name) =>
+    [...name.matchAll(/[.( ]/g)].map(({ index }) => name.slice(0, index)),
+  )
   const api = new API({ cwd: root })
   try {
     const [project] = api.updateSnapshot({ openProjects: [settings] }).getProjects()
-    return new Names(project!, join(root, 'src/')).read(entriesOf(root), named)
+    return new Names(project!, join(root, 'src/'), paths && new Set(paths)).read(entriesOf(root), named)
   } finally {
     closeCompiler(api)
   }
@@ -55,7 +64,10 @@ class Names {
   /** Named unions, such as `Outcome`. Their members are listed only under that name. */
   readonly #namedChoices = new Set<string>()
 
-  constructor(project: Project, sources: string) {
+  readonly #paths: ReadonlySet<string> | undefined
+
+  constructor(project: Project, sources: string, paths: ReadonlySet<string> | undefined) {
+    this.#paths = paths
     this.#sources = sources
     this.#project = project
     this.#checker = project.checker
@@ -89,6 +101,7 @@ class Names {
 
   /** A type that cannot be imported is named by the path that reaches it, because its own name may change. */
   #visit(type: Type, place: string, within: readonly number[]): void {
+    if (this.#paths?.has(place) === false) return
     const symbol = type.getAliasSymbol() ?? type.getSymbol()
     const isElsewhere = symbol !== undefined && this.#exported.has(symbol.id) && within.length > 0
     if (isElsewhere || within.includes(type.id) || isInternal(type)) return

@@ -35,7 +35,7 @@ describe.for(releases)('release %s', (commit) => {
   }, () => {
     const before = released('names')
     const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
-    const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported)
+    const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported, before)
     expect(gone(before, today).filter((name) => !isSentence(name))).toEqual([])
   })
 
