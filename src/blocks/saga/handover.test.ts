@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
 
 const bug = (): never => {
@@ -144,9 +145,10 @@ test('the child that was started is compensated, although new code calls another
     await eventually(async () => undone, ['card'])
   }))
 
-test('an undo that repeats the start of its step gets the same saga', () =>
+test('an undo that repeats the start of its step gets a second saga, and a warning', () =>
   inVirtualTime(async ({ start }) => {
-    const { dure } = start()
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
     const duplicates: boolean[] = []
     const payment = dure.saga('payment', (_, amount: number) => amount)
     const begin = async ({ key }: { key: string }) =>
@@ -156,7 +158,8 @@ test('an undo that repeats the start of its step gets the same saga', () =>
     await expect((await saga.start(undefined, { id: '1' })).result()).rejects.toMatchObject({
       code: 'undone',
     })
-    expect(duplicates).toEqual([false, true])
+    expect(duplicates).toEqual([false, false])
+    expect(logger.events()).toContain('undo-repeats-start')
   }))
 
 test('under a reused id, a later step finds the job of its own run', () =>

@@ -5,6 +5,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { keyScopes, resolvedId, scopedId } from '../core/key-scope.ts'
+import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
@@ -72,7 +73,12 @@ export async function newSaga(
   const repeated = keyScopes.getStore()?.isUndo
     ? await repeatedId(context, name, givenId, encoded)
     : undefined
-  const id = parent === undefined ? (repeated ?? scopedId(rowKey(name, 'run'), givenId)) : givenId
+  const id = parent === undefined ? scopedId(rowKey(name, 'run'), givenId) : givenId
+  if (repeated !== undefined && repeated !== id)
+    logOf(context).warnOnce(
+      { event: 'undo-repeats-start', where: `saga ${name}` },
+      `saga ${name}: an undo repeated the start of its step, which starts a second saga: use saga.get(key) to reach the first`,
+    )
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
   const run: RunRecord = {
@@ -88,7 +94,7 @@ export async function newSaga(
   return startOf(name, id, run, encoded)
 }
 
-/** An undo that repeats its step's `start` with the same input wants that saga's handle, and not a second saga. */
+/** Returns the id of the saga that the step has started with this id and input, if there is one. */
 async function repeatedId(
   { store }: BlockContext,
   name: string,
