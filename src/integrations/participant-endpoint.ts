@@ -18,5 +18,6 @@ export function participantEndpoint<Body>(
   const components = componentsOf(dure, 'participant')
   components.reservations.work()
   const respond = holdHandler(dure, holder, components.incomingRequests().participantFailed)
-  return (header, body) => respond(header(holdHeaders.key), header(holdHeaders.phase), body)
+  // Frameworks differ in what they pass for a request without a body.
+  return (header, body) => respond(header(holdHeaders.key), header(holdHeaders.phase), (body ?? null) as Body)
 }

@@ -29,7 +29,7 @@ test('a participant process cancels the holds of a caller that has crashed', () 
             .get('o-1')
             .state()
         )?.steps.at(-1)?.name,
-      ).toBe('cancel 1')
+      ).toMatch(/^cancel 1\.\d+$/)
     },
     async (url, init) => app.request(url, init),
   )

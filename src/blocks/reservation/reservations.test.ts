@@ -103,7 +103,7 @@ test('a reservation can fall back to another service when one declines', async (
     .saga('dure-reserve', () => {})
     .get('m-1')
     .state())!
-  expect(steps.map(({ name, state }) => `${name}: ${state}`).slice(-3)).toEqual([
+  expect(steps.map(({ name, state }) => `${name.split('.')[0]}: ${state}`).slice(-3)).toEqual([
     'give back 1: done',
     'confirm 2: done',
     'confirm 3: done',

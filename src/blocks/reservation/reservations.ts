@@ -17,11 +17,11 @@ import { logOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
 import { Saga } from '../saga/saga.ts'
 import type { SagaRun } from '../saga/saga-run.ts'
-import type { Steps } from '../saga/steps.ts'
+import type { Step, Steps } from '../saga/steps.ts'
 import { fitKey } from '../saga/storage/saga-rows.ts'
 import { sendMessage } from '../saga/storage/update-saga.ts'
-import { networkErrorMessage } from '../service/network-error.ts'
-import { holdHeaders, type Phase } from './hold-handler.ts'
+import { type HoldRequest, requestHold } from './hold-request.ts'
+import { Tries, type TryChain } from './tries.ts'
 
 const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
@@ -29,37 +29,54 @@ const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
 /** An attempt limit that is never reached, so that confirm and cancel requests are retried until they succeed. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
-/** These 4xx statuses mean that the participant is busy, not that it declines. */
-const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 425, 429])
+/** The most that a worker allows, so that requests to a hung participant do not keep other reservations waiting. */
+const CONCURRENCY = 10_000
+/** Concurrent retries of confirm and cancel requests to one URL. This bounds the slots and sockets that a backlog uses. */
+const RETRIES_MAX = 32
+/** The share of the reservation's timeout for which a try with `.catch` is retried. The rest is left for alternatives. */
+const CAUGHT_TRY_SHARE = 0.1
+const POLL_MS = 250
 
 /** The argument of the function that is passed to `dure.reserve`. */
 export interface Reserving {
   /**
-   * Asks a participant to place a hold: the try phase of try-confirm-cancel. Transient failures are retried until the
-   * reservation times out. `body` is sent as JSON.
+   * Asks a participant to place a hold: the try phase of try-confirm-cancel. `body` is sent as JSON. Transient
+   * failures are retried for `timeoutMs`: by default until the reservation times out, or for a tenth of its timeout if
+   * `.catch` is attached. A failure that the function does not handle cancels the reservation, even if it is not awaited.
    *
-   * Errors: `not-acquired` when the participant declines.
+   * Errors: `not-acquired` when the participant declines; `unavailable` when it does not respond in time.
    */
-  try(url: string, body?: unknown): Promise<void>
+  try(url: string, body?: unknown, options?: Pick<CallOptions, 'timeoutMs'>): Promise<void>
 }
+
+/**
+ * Identifies a `try` call: its sequence number, a dot, and the random number of the reservation. Earlier releases
+ * store only the sequence number, but their workers derive the same hold key and order from either form.
+ */
+type Place = number | string
 
 interface Branch {
   readonly url: string
   readonly body?: unknown
-  /**
-   * The sequence number of this participant's `try` call, starting at 1. It is sent explicitly because messages can
-   * reach the coordinating saga out of order.
-   */
-  readonly place?: number
+  /** Sent explicitly, because messages can reach the coordinating saga out of order. */
+  readonly place?: Place
+}
+
+interface TryRetries {
+  /** The deadline of the reservation. */
+  readonly untilMs: number
+  readonly tryUntilMs: number
+  /** Whether to omit a retry at this time, although no deadline has passed. */
+  readonly givesUp: (atMs: number) => boolean
+  readonly onUnreached: () => void
 }
 
 interface Decision {
   readonly decision: 'cancel' | 'confirm'
-  /**
-   * The sequence numbers of the `try` calls that succeeded. All others are cancelled, even if the decision is to
-   * confirm.
-   */
-  readonly taken?: readonly number[]
+  /** The tries that succeeded. All others are cancelled, even if the decision is to confirm. */
+  readonly taken?: readonly Place[]
+  /** The tries of which no request reached a participant's handler. */
+  readonly unreached?: readonly Place[]
 }
 
 /**
@@ -76,6 +93,8 @@ type CoordinatorMessage = Branch | Decision
 export class Reservations {
   readonly #context: BlockContext
   readonly #saga: Saga<{ readonly untilMs: number }, 'cancel' | 'confirm'>
+  /** The number of retries in flight, by URL. */
+  readonly #retries = new Map<string, number>()
   #worker: AsyncDisposable | undefined
 
   constructor(context: BlockContext, session: ClaimSession) {
@@ -85,7 +104,7 @@ export class Reservations {
 
   /** Starts the coordinator's worker, which also finishes the reservations of processes that have died. */
   work(): void {
-    this.#worker ??= this.#saga[internal].workInBackground()
+    this.#worker ??= this.#saga[internal].workInBackground(CONCURRENCY)
   }
 
   /** Stops the worker. Other processes resume its reservations. */
@@ -107,26 +126,38 @@ export class Reservations {
     this.work()
     const untilMs = this.#nowMs() + timeoutMs
     const run = await this.#saga.start({ untilMs }, { id, timeoutMs, signal })
-    if (!run.isDuplicate) await this.#decide(run, body, untilMs, signal)
-    if ((await this.#decisionOf(run, { waitMs: timeoutMs, ...(signal && { signal }) })) === 'confirm') return
+    const needed = run.isDuplicate ? undefined : await this.#decide(run, body, untilMs, signal)
+    if ((await this.#decisionOf(run, needed, timeoutMs, signal)) === 'confirm') return
     throw new DureError('not-acquired', `the reservation ${id} was cancelled: retry with another id`)
   }
 
+  /** Runs the function and sends the decision. If it does without some parts, returns the others. */
   async #decide(
     run: SagaRun,
     body: (parts: Reserving) => unknown,
     untilMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<void> {
+  ): Promise<readonly Place[] | undefined> {
     const send = (message: CoordinatorMessage, key: string): Promise<void> =>
       this.#send(run.id, message, key, untilMs)
     const isOver = new AbortController()
     const sends: Promise<unknown>[] = []
-    const tries: Promise<unknown>[] = []
-    const taken: number[] = []
-    const request = async (url: string, payload: unknown): Promise<void> => {
+    const tries = new Tries()
+    const taken: Place[] = []
+    const unreached: Place[] = []
+    const identity = this.#context.runtime.random.id()
+    const caughtTryMs = (untilMs - this.#nowMs()) * CAUGHT_TRY_SHARE
+    const request = async (
+      url: string,
+      payload: unknown,
+      options: CallOptions,
+      chain: TryChain,
+    ): Promise<void> => {
       checkUrl(url)
-      const place = sends.length + 1
+      checkOptionNames(this.#context, options, { call: 'parts.try', names: { timeoutMs: true } })
+      validateCallOptions(options)
+      const { timeoutMs } = options
+      const place = `${sends.length + 1}.${identity}`
       const branch: Branch = {
         url,
         place,
@@ -141,7 +172,14 @@ export class Reservations {
       // Do not send the try request once the reservation is decided. The coordinating saga ignores participants
       // recorded after that, so this hold would never be cancelled.
       if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
-      await this.#try(branch, fitKey(`${run.id}/${place}`), untilMs)
+      const startMs = this.#nowMs()
+      await this.#try(branch, holdKey(run.id, place), {
+        untilMs,
+        tryUntilMs: startMs + (timeoutMs ?? Infinity),
+        givesUp: (atMs) =>
+          isOver.signal.aborted || (chain.hasCatch && atMs > startMs + (timeoutMs ?? caughtTryMs)),
+        onUnreached: () => unreached.push(place),
+      })
       taken.push(place)
     }
     const where = `reservation ${run.id}`
@@ -158,12 +196,12 @@ export class Reservations {
         `${where}: its decision may not be stored, in which case it is cancelled at its timeout: ${errorText(err)}`,
       )
     const parts: Reserving = {
-      try(url, payload) {
-        const tried = request(url, payload)
-        // Log a failed try here, because the application may await it late or never. That participant is cancelled
-        // either way.
-        tries.push(tried.catch((err: unknown) => logFailedTry(err)))
-        return tried
+      try(url, payload, options = {}) {
+        const chain = { hasCatch: false }
+        const tried = request(url, payload, options, chain)
+        // Log a failed try here, because an alternative would hide it.
+        tried.catch(logFailedTry)
+        return tries.watch(tried, chain)
       },
     }
     const stopped = signal === undefined ? isOver.signal : AbortSignal.any([isOver.signal, signal])
@@ -172,8 +210,7 @@ export class Reservations {
     })
     const reserving = async (): Promise<void> => {
       await body(parts)
-      // Wait for all try requests, because the application's function may return without awaiting them.
-      for (const tried of tries) await tried
+      await tries.finish()
     }
     try {
       await Promise.race([reserving(), timedOut])
@@ -181,13 +218,14 @@ export class Reservations {
       isOver.abort()
       await Promise.all(sends)
       // If the decision to cancel cannot be stored, the coordinating saga cancels at the deadline anyway.
-      await send({ decision: 'cancel' }, 'decision').catch(logUnstored)
+      await send({ decision: 'cancel', unreached }, 'decision').catch(logUnstored)
       throw error
     }
     isOver.abort()
     // A failure to store the decision is only logged: `#decisionOf` later reads from the coordinating saga whether it
     // arrived in time.
-    await send({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
+    await send({ decision: 'confirm', taken, unreached }, 'decision').catch(logUnstored)
+    return taken.length < sends.length ? taken : undefined
   }
 
   /**
@@ -211,40 +249,66 @@ export class Reservations {
   }
 
   /**
-   * Waits until all participants have applied the decision (confirm or cancel), and returns the decision. If `waitMs`
+   * Waits until the `needed` participants (by default all) have applied the decision, and returns it. If `timeoutMs`
    * passes first, it still returns the decision, provided that the coordinating saga has started to notify the
    * participants.
    */
   async #decisionOf(
     run: SagaRun<'cancel' | 'confirm'>,
-    options: { readonly waitMs: number; readonly signal?: AbortSignal },
+    needed: readonly Place[] | undefined,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
   ): Promise<'cancel' | 'confirm'> {
-    try {
-      return await run.result(options)
-    } catch (error) {
-      const state = await run.state()
-      const message = state?.steps.find(({ name }) => /^(confirm|cancel|give back) /.test(name))
-      if (message !== undefined) return message.name.startsWith('cancel') ? 'cancel' : 'confirm'
-      if (!(error instanceof DureError && error.code === 'not-acquired')) throw error
-      throw new DureError(
-        'timeout',
-        `whether the reservation ${run.id} is confirmed or cancelled is not known yet: retry with the same id`,
-        { outcome: 'unknown', retryable: true, cause: error },
-      )
+    for (let leftMs = timeoutMs; ; ) {
+      const waitMs = needed === undefined ? leftMs : Math.min(leftMs, POLL_MS)
+      leftMs -= waitMs
+      try {
+        return await run.result({ waitMs, ...(signal && { signal }) })
+      } catch (error) {
+        const steps = (await run.state())?.steps ?? []
+        const message = steps.find(({ name }) => /^(confirm|cancel|give back) /.test(name))
+        const confirmed = steps.filter(({ name, state }) => name.startsWith('confirm ') && state === 'done')
+        const isApplied = message !== undefined && confirmed.length === needed?.length
+        if (!isApplied && leftMs > 0 && hasCode(error, 'not-acquired')) continue
+        if (message !== undefined) return message.name.startsWith('cancel') ? 'cancel' : 'confirm'
+        if (!hasCode(error, 'not-acquired')) throw error
+        throw new DureError(
+          'timeout',
+          `whether the reservation ${run.id} is confirmed or cancelled is not known yet: retry with the same id`,
+          { outcome: 'unknown', retryable: true, cause: error },
+        )
+      }
     }
   }
 
-  async #try(branch: Branch, key: string, untilMs: number): Promise<void> {
+  async #try(
+    { url, body }: Branch,
+    key: string,
+    { untilMs, tryUntilMs, givesUp, onUnreached }: TryRetries,
+  ): Promise<void> {
+    const { runtime } = this.#context
+    let unreachedCount = 0
     let leftMs = 0
     const request = () => {
       leftMs = untilMs - this.#nowMs()
-      return this.#request('try', branch, key, Math.min(REQUEST_TIMEOUT_MS, Math.max(1, leftMs)))
+      const timeoutMs = Math.max(1, Math.min(REQUEST_TIMEOUT_MS, leftMs, tryUntilMs - this.#nowMs()))
+      return requestHold(runtime, {
+        phase: 'try',
+        url,
+        body,
+        key,
+        timeoutMs,
+        onUnreached: () => unreachedCount++,
+      })
     }
-    await retry(this.#context.runtime, request, {
-      onFailure(error, attempt) {
+    await retry(runtime, request, {
+      onFailure: (error, attempt) => {
         const delayMs = backoffMs(REQUEST_BACKOFF, attempt - 1)
-        if (leftMs <= delayMs || (error instanceof DureError && error.code !== 'unavailable')) throw error
-        return delayMs
+        const atMs = this.#nowMs() + delayMs
+        const hasTime = delayMs < leftMs && atMs < tryUntilMs && !givesUp(atMs)
+        if (hasTime && hasCode(error, 'unavailable')) return delayMs
+        if (unreachedCount === attempt) onUnreached()
+        throw error
       },
     })
   }
@@ -254,7 +318,7 @@ export class Reservations {
    * participant.
    */
   async #coordinate(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
-    const parts = new Map<number, Branch>()
+    const parts = new Map<Place, Branch>()
     let decided: Decision | undefined
     for (let count = 1; decided === undefined; count++) {
       const waitMs = Math.max(0, untilMs - this.#nowMs())
@@ -267,13 +331,26 @@ export class Reservations {
       if ('decision' in message) decided = message
       else parts.set(message.place ?? count, message)
     }
-    const { decision, taken } = decided
-    const inOrder = [...parts].sort(([left], [right]) => left - right)
+    const { decision, taken, unreached } = decided
+    const inOrder = [...parts].sort(([left], [right]) => Number(left) - Number(right))
     await Promise.all(
-      inOrder.map(([place, branch]) => {
+      inOrder.map(([place, { url, body }]) => {
         const isConfirmed = decision === 'confirm' && (taken?.includes(place) ?? true)
         const phase = isConfirmed ? 'confirm' : 'cancel'
-        const send = () => this.#request(phase, branch, fitKey(`${steps.id}/${place}`), REQUEST_TIMEOUT_MS)
+        const request: HoldRequest = {
+          phase,
+          url,
+          body,
+          key: holdKey(steps.id, place),
+          timeoutMs: REQUEST_TIMEOUT_MS,
+        }
+        const send = ({ attempt }: Step) =>
+          (attempt === 1 ? requestHold(this.#context.runtime, request) : this.#resend(request)).catch(
+            (error: unknown) => {
+              // An unreached participant holds nothing, and a wrong URL would be retried without end.
+              if (!unreached?.includes(place)) throw error
+            },
+          )
         const name = phase === decision ? phase : 'give back'
         return steps.step(`${name} ${place}`, send, { attempts: NO_LIMIT })
       }),
@@ -281,38 +358,26 @@ export class Reservations {
     return decision
   }
 
-  async #request(phase: Phase, { url, body }: Branch, key: string, timeoutMs: number): Promise<void> {
-    const { fetch } = this.#context.runtime
-    if (fetch === undefined) {
-      throw new DureError('unsupported', 'this runtime cannot send HTTP requests: provide a `fetch` function')
-    }
-    const headers = {
-      'content-type': 'application/json',
-      [holdHeaders.key]: encodeURIComponent(key),
-      [holdHeaders.phase]: phase,
-    }
-    const init = { method: 'POST', headers, body: JSON.stringify(body ?? null) }
-    let status: number
-    let text: string
+  async #resend(request: HoldRequest): Promise<void> {
+    const { url } = request
+    const count = this.#retries.get(url) ?? 0
+    if (count >= RETRIES_MAX)
+      throw new DureError('unavailable', `${url} has not responded to ${count} earlier requests`)
+    this.#retries.set(url, count + 1)
     try {
-      const response = await fetch(url, init, timeoutMs)
-      status = response.status
-      text = (await response.text()).slice(0, 500)
-    } catch (cause) {
-      throw new DureError('unavailable', `${url} did not respond: ${networkErrorMessage(cause)}`, { cause })
+      await requestHold(this.#context.runtime, request)
+    } finally {
+      this.#retries.set(url, this.#retries.get(url)! - 1)
+      if (this.#retries.get(url) === 0) this.#retries.delete(url)
     }
-    if (status >= 200 && status < 300) return
-    const isDeclined = status >= 400 && status < 500 && !RETRYABLE_STATUSES.has(status)
-    throw new DureError(
-      isDeclined ? 'not-acquired' : 'unavailable',
-      `${url} responded with ${status}: ${text}`,
-    )
   }
 
   #nowMs(): number {
     return this.#context.runtime.clock.wallMs()
   }
 }
+
+const holdKey = (id: string, place: Place): string => fitKey(`${id}/${place}`)
 
 const alreadyDecided = (id: string): DureError =>
   new DureError('timeout', `the reservation ${id} is already decided, so it accepts no further try`)

@@ -296,7 +296,7 @@ export class Saga<Input = unknown, Result = unknown> {
         attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
       // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
       // at the application's request.
-      workInBackground: () => ({ [Symbol.asyncDispose]: this.#startWorker({}).stop }),
+      workInBackground: (concurrency) => ({ [Symbol.asyncDispose]: this.#startWorker({ concurrency }).stop }),
     }
   }
 

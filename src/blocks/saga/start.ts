@@ -39,7 +39,7 @@ export interface SagaHandle<Input = unknown>
    * Starts a worker for this saga on behalf of another Dure feature, without the application calling `saga.work`.
    * Unlike `work`, it does not check permissions first: it reports a missing role, and keeps retrying.
    */
-  workInBackground(): AsyncDisposable
+  workInBackground(concurrency: number): AsyncDisposable
 }
 
 interface NewSaga {
