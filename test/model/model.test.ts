@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
-import { runSeed } from './run-seed.ts'
+import { runSeed, withSoloSeeds } from './run-seed.ts'
 
 let hasFailed = false
 
-test.for(testSeeds(process.env.DURE_SEED || '1-20'))(
+test.for(withSoloSeeds(testSeeds(process.env.DURE_SEED || '1-20')))(
   'the guarantees hold with seed %i',
   { timeout: 300_000 },
   async (seed) => {

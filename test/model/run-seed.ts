@@ -6,6 +6,7 @@ import { scenarios } from './harness/scenario.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { Violation } from './harness/verify.ts'
 import { jobs } from './jobs/application.ts'
+import { reservations } from './reservation/application.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
@@ -24,12 +25,23 @@ const MIXES: readonly Record<string, Feature>[] = [
   { topics },
 ]
 
-const featuresOf = (seed: number): Record<string, Feature> => MIXES[seed % MIXES.length]!
+/** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
+const SOLOS: readonly Record<string, Feature>[] = [{ reservations }]
+const MILLION = 1_000_000
+
+const featuresOf = (seed: number): Record<string, Feature> =>
+  SOLOS[Math.floor(seed / MILLION) - 1] ?? MIXES[seed % MIXES.length]!
+
+/** Adds a seed of each solo feature for every fifth seed of a range. */
+export function withSoloSeeds(seeds: readonly number[]): number[] {
+  const fifths = seeds.filter((seed) => seeds.length > 1 && seed < MILLION && seed % 5 === 0)
+  return [...seeds, ...SOLOS.flatMap((_, at) => fifths.map((seed) => (at + 1) * MILLION + seed / 5))]
+}
 
 /** Returns the first seeds that use the same features as this one. */
 export function seedsLike(seed: number, count: number): number[] {
   const names = (each: number): string => Object.keys(featuresOf(each)).join()
-  const all = Array.from({ length: count * MIXES.length }, (_, at) => at + 1)
+  const all = Array.from({ length: count * MIXES.length }, (_, at) => seed - (seed % MILLION) + at + 1)
   return all.filter((each) => names(each) === names(seed)).slice(0, count)
 }
 

@@ -1,4 +1,5 @@
 import { Dure } from '../../../src/app/dure.ts'
+import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { Connection, Environment } from './environment.ts'
 
 const REAL_DURATION_MS_MAX = 1_300
@@ -31,6 +32,8 @@ export class World {
   readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
   readonly releases = new Set<Release>()
   readonly trace: string[] = []
+  /** The network, for an application that sends requests. `runtime` is that of the sender. */
+  fetch?: (runtime: BlockRuntime, url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
   readonly #offsetsMs = new Map<string, number>()
   readonly #allOffsetsMs = [0]
   readonly #startMs = Date.now()
@@ -79,7 +82,8 @@ export class World {
       monotonicMs: () => runtime.clock.monotonicMs(),
     }
     const log = (_fields: unknown, message: string): void => void this.log(`${name} logs: ${message}`)
-    const dure = new Dure(store, { ...runtime, clock }, { logger: { warn: log, error: log } })
+    const fetch: BlockRuntime['fetch'] = (...request) => this.fetch!(runtime, ...request)
+    const dure = new Dure(store, { ...runtime, clock, fetch }, { logger: { warn: log, error: log } })
     const process: Process = {
       name,
       release,

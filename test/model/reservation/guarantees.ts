@@ -1,0 +1,55 @@
+import type { Guarantees } from '../harness/verify.ts'
+import type { Reserve } from './generator.ts'
+
+/** A call of `dure.reserve`. */
+export interface Call {
+  readonly name: string
+  readonly drawn: Reserve
+  /** False for a call that repeated an id. */
+  hasRun: boolean
+  /** Whether one of its requests met a broken service. */
+  hasMetFault: boolean
+  /** Absent while the call is pending. */
+  outcome?: 'confirmed' | 'cancelled' | 'unknown'
+  /** For each part, the phases that its participant has committed, such as `try,confirm`. */
+  phases: readonly string[]
+}
+
+interface History {
+  readonly calls: readonly Call[]
+  readonly hasLostWorkers: boolean
+}
+
+const CONFIRMED = 'try,confirm'
+const describe = ({ name, outcome, phases }: Call): string =>
+  `${name} is ${outcome}, with [${phases.join('] [')}]`
+
+const canConfirm = ({ parts, ending }: Reserve): boolean =>
+  ending === 'return' && parts.every(({ use, isSoldOut }) => use === 'catch' || !isSoldOut)
+
+export const guarantees: Guarantees<History> = {
+  *'a reservation is confirmed only if every required part is'({ calls }) {
+    for (const call of calls) {
+      const { drawn, outcome, phases } = call
+      const isWhole = drawn.parts.every(({ use }, at) => use === 'catch' || phases[at] === CONFIRMED)
+      if ((outcome === 'confirmed' || phases.includes(CONFIRMED)) && !(isWhole && canConfirm(drawn)))
+        yield describe(call)
+    }
+  },
+
+  *'a cancelled reservation confirms nothing'({ calls }) {
+    for (const call of calls)
+      if (call.outcome === 'cancelled' && call.phases.includes(CONFIRMED)) yield describe(call)
+  },
+
+  *'every hold is confirmed or cancelled once'({ calls }) {
+    for (const call of calls)
+      if (!call.phases.every((phases) => ['', CONFIRMED, 'try,cancel'].includes(phases))) yield describe(call)
+  },
+
+  *'a broken service fails only its own reservations'({ calls, hasLostWorkers }) {
+    if (hasLostWorkers) return
+    for (const call of calls)
+      if (canConfirm(call.drawn) && !call.hasMetFault && call.outcome !== 'confirmed') yield describe(call)
+  },
+}
