@@ -21,6 +21,7 @@ import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
+import { deleteViewMetadata, refuseIfView, viewOwner } from '../projection/view-keyspace.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 
@@ -49,7 +50,7 @@ export async function clearKeyspace(
   call: CallOptions = {},
 ): Promise<void> {
   const { store } = context
-  await refuseIfLinked(store, name, 'clear', call)
+  await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
   const settings = await settingsOf(store, name, call)
   if (settings?.copy === 'quorum') return removeOnNodes(context, name, 'clear', call)
@@ -67,7 +68,7 @@ export async function deleteKeyspace(
   call: CallOptions = {},
 ): Promise<boolean> {
   const { store } = context
-  await refuseIfLinked(store, name, 'delete', call)
+  await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true
   if ((await settingsOf(store, name, call)) !== undefined) {
     await removeOnNodes(context, name, 'delete', call)
@@ -78,6 +79,7 @@ export async function deleteKeyspace(
     await deleteRows(store, name, undefined, call)
     if (!(await sweepIndexRows(store, name, call, { dropsDefinitions: true }))) continue
     await deleteLinkMetadata(store, name, call)
+    await deleteViewMetadata(store, name, call)
     return existed
   }
   throw new DureError(
@@ -87,7 +89,7 @@ export async function deleteKeyspace(
   )
 }
 
-/** Whether a keyspace has settings, keys or index rows, or is being removed. */
+/** Whether a keyspace has settings, keys, index rows or a projection's checkpoint, or is being removed. */
 export async function keyspaceExists(
   store: KeyValueStore,
   name: string,
@@ -98,7 +100,7 @@ export async function keyspaceExists(
     if ((await store.get(key, call)).exists) return true
   for (const prefix of [keyspacePrefix(name), new IndexKeys(name).prefix])
     if (await hasKeys(store, prefix, call)) return true
-  return false
+  return (await viewOwner(store, name, call)) !== undefined
 }
 
 /** Returns the keyspaces whose data the nodes are still removing after a clear or a delete, by name. */
@@ -121,15 +123,16 @@ async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptio
 
 /**
  * Throws `invalid` if the keyspace replicates to another cluster, because clearing or deleting it would delete the keys
- * there too.
+ * there too, or if a projection needs its rows.
  */
-export async function refuseIfLinked(
+export async function checkRemovable(
   store: KeyValueStore,
   name: string,
   action: Action,
   call: CallOptions,
 ): Promise<void> {
   checkKeyspace(name)
+  await refuseIfView(store, name, action, call)
   const isLinked = await hasKeys(store, utf8(`${LINKS}${name}\0`), call).catch(async (error: unknown) => {
     // A user with only write access may not read the link's configuration, so ask the node whether a link exists.
     if (!hasCode(error, 'forbidden') || store.removeKeyspace === undefined) throw error

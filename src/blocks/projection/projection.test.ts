@@ -156,3 +156,22 @@ test('an event store is a source that includes all its streams', () =>
     await carts.decide('a', () => [{ n: 1 }, { n: 5 }])
     await eventually(async () => (await largest.get('a').catch(() => undefined))?.value, 5)
   }))
+
+test('a view cannot be cleared, and is rebuilt if it is deleted while its projection is stopped', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    await sales(dure).publish({ item: 'tea', count: 30 })
+    const running = await sold(dure).run()
+    await sleep(2_000)
+    await expect(dure.deleteKeyspace('sold-v1')).rejects.toThrow('the projection sold')
+    await running.close()
+    await expect(dure.clearKeyspace('sold-v1')).rejects.toThrow('the projection sold')
+    expect(await rowsOf(sold(dure))).toEqual({ tea: 30 })
+    await dure.clearKeyspace('sold-v2')
+
+    expect(await dure.deleteKeyspace('sold-v1')).toBe(true)
+    await sales(dure).publish({ item: 'tea', count: 1 })
+    await sold(dure).run()
+    await sleep(2_000)
+    expect(await rowsOf(sold(dure))).toEqual({ tea: 31 })
+  }))

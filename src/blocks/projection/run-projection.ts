@@ -16,6 +16,7 @@ import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 import { Projector } from './projector.ts'
+import { electionOf } from './view-keyspace.ts'
 
 /** An event store with any state type. */
 export interface EventSource<Event> extends Pick<EventStore<unknown, Event>, 'name' | 'upcast'> {}
@@ -64,7 +65,7 @@ export async function runProjection<Data, Access>(
 ): Promise<Closable> {
   const { version, target, handle, onTrouble } = options
   const source = sourceOf(options)[internal]
-  const election = `projection/${name}/${version}`
+  const election = electionOf({ name, version })
   await Promise.all([
     checkWriteAccess(context, [waiterKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
     source.log.extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS }).catch((error: unknown) => {

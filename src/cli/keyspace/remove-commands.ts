@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { clearKeyspace, deleteKeyspace, keyspaceExists, refuseIfLinked } from '../../blocks/keyspace/admin.ts'
+import { checkRemovable, clearKeyspace, deleteKeyspace, keyspaceExists } from '../../blocks/keyspace/admin.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
@@ -41,7 +41,7 @@ function remove(
   const { effect, run, result } = actions[action]
   const call = { timeoutMs: options.timeoutMs, signal: context.shell.interrupted }
   return withStore(context, options, `keyspace ${action}`, async (store) => {
-    await refuseIfLinked(store, name, action, call)
+    await checkRemovable(store, name, action, call)
     if (!(await keyspaceExists(store, name, call))) {
       // A missing keyspace is a failure only for `delete`. For `clear`, it counts as already empty.
       if (action === 'delete') context.exitCode = exitCodes.no
