@@ -49,6 +49,20 @@ function valueFields(value: Uint8Array, mayEmbed: boolean): string {
   return `"encoding":"${encoding === 'base64' ? 'base64' : 'text'}","value":${JSON.stringify(text)}`
 }
 
+function hasEntryFields(record: Readonly<Record<string, unknown>>): boolean {
+  const { key, key_base64, encoding, value } = record
+  const hasKey = (key === undefined) !== (key_base64 === undefined)
+  return (
+    hasKey &&
+    encoding !== undefined &&
+    value !== undefined &&
+    Object.keys(record).every((field) => FIELDS.has(field))
+  )
+}
+
+export const isEntryLine = (record: Readonly<Record<string, unknown>>): boolean =>
+  hasEntryFields(record) && ['json', 'text', 'base64'].includes(record.encoding as string)
+
 /**
  * Decodes one line of an export. `json` is the line's text, and `record` is that text parsed. Throws `invalid` if it is
  * not a valid export line.
@@ -56,13 +70,7 @@ function valueFields(value: Uint8Array, mayEmbed: boolean): string {
 export function parseEntryLine(record: Readonly<Record<string, unknown>>, json: string): Entry {
   const fields = Object.keys(record)
   const { key, key_base64, encoding, value, siblings = [] } = record
-  const hasKey = (key === undefined) !== (key_base64 === undefined)
-  if (
-    !hasKey ||
-    encoding === undefined ||
-    value === undefined ||
-    !fields.every((field) => FIELDS.has(field))
-  ) {
+  if (!hasEntryFields(record)) {
     throw new DureError(
       'invalid',
       `--key is required, because this is not a line from dure export (its fields are ${fields.join(', ') || 'missing'}): write for example --key "{${fields[0] ?? 'id'}}"`,

@@ -40,6 +40,21 @@ test.for([
   expect(await stored()).toEqual(exactRows)
 })
 
+test('an export that is imported with --key restores its values, and other records stay whole', async () => {
+  await run(['put', 'a', '{"n":1.10}'])
+  const { stdout } = await run(['export', '-'])
+  for (const template of ['{key}', 'b/{key}'])
+    expect((await run(['import', '-', '--key', template], stdout)).stderr).toContain('needs no --key')
+  for (const text of ['key,encoding,value\nc,text,x\n', '{"key":"d","encoding":"gzip","value":"x"}'])
+    await run(['import', '-', '--key', '{key}'], text)
+  expect(await stored()).toEqual([
+    'a\t{"n":1.10}',
+    'b/a\t{"n":1.10}',
+    'c\t{"key":"c","encoding":"text","value":"x"}',
+    'd\t{"key":"d","encoding":"gzip","value":"x"}',
+  ])
+})
+
 test('a record over several lines is stored on one', async () => {
   await importText(
     '[\r\n  {\r\n    "id": 1.10,\r\n    "b": "x  y",\r\n    "10": [\r\n      1e400\r\n    ]\r\n  }\r\n]',

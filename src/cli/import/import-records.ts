@@ -17,6 +17,8 @@ import { type Write, WriteQueue } from './write-queue.ts'
 export interface ImportOptions {
   /** Builds each record's key. Undefined for a file from `dure export`, whose records include their keys. */
   readonly key: KeyTemplate | undefined
+  /** Whether a record is a line of an export although `key` is set. Only its value is then stored. */
+  readonly isExported?: (record: FileRecord['record']) => boolean
   readonly keyspace: string
   /** Maximum number of records in flight. */
   readonly concurrency: number
@@ -89,7 +91,7 @@ function toWrite(record: FileRecord, target: ImportTarget, options: ImportOption
   const { key: template, keyspace, ttlMs } = options
   try {
     const entry =
-      template === undefined ? exportedEntry(record, keyspace) : keyedEntry(record, template, keyspace)
+      template === undefined ? exportedEntry(record, keyspace) : keyedEntry(record, template, options)
     const { key, value } = entry
     const siblings = options.dropSiblings ? undefined : entry.siblings
     if (key.length > limits.keyBytesMax)
@@ -113,7 +115,13 @@ function toWrite(record: FileRecord, target: ImportTarget, options: ImportOption
   }
 }
 
-function keyedEntry({ record, json }: FileRecord, template: KeyTemplate, keyspace: string): Entry {
+function keyedEntry(
+  { record, json }: FileRecord,
+  template: KeyTemplate,
+  { keyspace, isExported }: ImportOptions,
+): Entry {
+  if (isExported?.(record))
+    return { ...parseEntryLine(record, json), key: encodeKey(keyspace, template(record, json)) }
   checkJsonDepth(json)
   const key = encodeKey(keyspace, template(record, json))
   const written = utf8(json)

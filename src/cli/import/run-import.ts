@@ -6,6 +6,7 @@ import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say } from '../command-context.ts'
+import { isEntryLine } from '../export/entry-line.ts'
 import { indexWarnings } from '../index/index-warnings.ts'
 import { formatCount, formatDuration, formatRecords } from '../output/format.ts'
 import { Progress } from '../output/progress.ts'
@@ -67,7 +68,16 @@ export async function runImport(
   }
   const { unique, untyped } = await indexWarnings(store, keyspace, signal)
   if (unique !== undefined) warn(unique)
+  let isTable = false
+  let hasWarnedOfExport = false
+  const isExported = (record: Readonly<Record<string, unknown>>): boolean => {
+    if (isTable || !isEntryLine(record)) return false
+    if (!hasWarnedOfExport) warn(`${name} is from dure export, and needs no --key: its values are restored`)
+    hasWarnedOfExport = true
+    return true
+  }
   const onTable = (): void => {
+    isTable = true
     if (untyped !== undefined && source.types === undefined) warn(untyped)
   }
   const fileRecords = readFile(counted(), { ...source, name, keyFields: key?.fields, warn, onTable })
@@ -77,7 +87,10 @@ export async function runImport(
       key,
       keyspace,
       concurrency,
-      ...{ target, ttlMs, dropSiblings },
+      isExported,
+      target,
+      ttlMs,
+      dropSiblings,
       patienceMs: PATIENCE_MS,
       signal,
       onProgress: (records) =>
