@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { z } from 'zod'
 import { absent, type Dure, type IndexPage } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
@@ -136,6 +137,78 @@ export function indexSuite(clients: () => readonly [Dure, Dure]): void {
       for (const name of ['age', 'email']) expect(await plain('ix-build').dropIndex(name)).toBe(true)
       for (const kind of ['defs', 'entry', 'row', 'dirty', 'build'])
         expect(await indexRowCount(clients()[0], 'ix-build', kind)).toBe(0)
+    })
+
+    test.for(['declared', 'foreign', 'rewritten', 'built'])(
+      'a %s row keeps its unique value in a release that cannot read it',
+      async (kind) => {
+        const [dure] = clients()
+        const name = `ix-schema-${kind}`
+        const release = (ageMax: number) =>
+          dure.keyspace(name, {
+            schema: z.object({ email: z.string().toLowerCase(), age: z.number().max(ageMax) }),
+            indexes: { email, age },
+          })
+        const [older, newer] = [release(10), release(99)]
+        if (kind !== 'built') await newer.index('email').ready()
+        if (kind === 'foreign' || kind === 'built') await plain(name).put('owner', { email: 'a@x', age: 50 })
+        else await newer.put('owner', { email: 'a@x', age: 50 })
+        if (kind === 'rewritten') await plain(name).put('owner', { email: 'A@x', age: 51 })
+        const copy = { email: 'a@x', age: 1 }
+        await expect(older.put('copy', copy, PATIENT)).rejects.toMatchObject(NOT_UNIQUE)
+        await expect(dure.transact((tx) => tx.put(older, 'copy', copy), PATIENT)).rejects.toMatchObject(
+          NOT_UNIQUE,
+        )
+        // Only the newer schema can tell that this row has the value b@x.
+        await plain(name).put('upper', { email: 'B@x', age: 60 })
+        await older.put('other', { email: 'c@x', age: 1 }, PATIENT)
+        await expect(newer.put('copy', { email: 'b@x', age: 1 }, PATIENT)).rejects.toMatchObject(NOT_UNIQUE)
+        expect(await keysOf(newer.index('email').list(PATIENT))).toEqual(['owner', 'upper', 'other'])
+        expect(await keysOf(newer.index('age').list(PATIENT))).toEqual(['other', 'owner', 'upper'])
+        expect(await newer.index('email').state()).toMatchObject({ skipped: [], duplicates: [] })
+      },
+    )
+
+    test('a release with an older version of a unique index only deletes, until the index is dropped', async () => {
+      const [dure] = clients()
+      const older = open('ix-rollback')
+      const value = { email: 'a@x', age: 1 }
+      await older.put('a', value)
+      await older.put('b', { age: 2 })
+      await dure
+        .keyspace<User>('ix-rollback', { indexes: { age, email: { ...email, version: 2 } } })
+        .index('email')
+        .ready()
+      for (const write of [
+        () => older.put('c', value),
+        () => older.commit({ operations: [{ kind: 'put', key: 'c', value }] }),
+        () => dure.transact((tx) => tx.put(older, 'c', value)),
+      ])
+        await expect(write()).rejects.toThrow('dure index drop ix-rollback email')
+      await older.delete('b')
+      await plain('ix-rollback').dropIndex('email')
+      await expect(older.put('c', value, PATIENT)).rejects.toMatchObject(NOT_UNIQUE)
+      await older.put('c', { email: 'c@x', age: 1 }, PATIENT)
+      await older.index('email').ready()
+    })
+
+    test('a bound of another type than the values is refused', async () => {
+      const [dure] = clients()
+      const users = dure.keyspace<User>('ix-bounds', {
+        indexes: { age, pair: { by: (user) => ['x', user.age] } },
+      })
+      await users.put('a', { age: 1 })
+      const to = new Date()
+      for (const read of [
+        () => users.index('age').list({ to }),
+        () => users.index('age').list({ from: '0' }),
+        () => users.index('pair').list({ to: ['x', to] }),
+        () => users.query({ index: { name: 'age', to } }),
+        () => dure.transact((tx) => users.index('age').list({ to, tx })),
+      ])
+        await expect(read()).rejects.toThrow(/is a string or a Date, .* pass a number/)
+      await expect(users.index('pair').list({ from: 'y' })).rejects.toThrow('pass an array')
+      expect(await keysOf(users.index('pair').list({ from: ['w', 5], to: ['x', 2] }))).toEqual(['a'])
     })
 
     test('entries end with the TTL or the lease of their row', async () => {

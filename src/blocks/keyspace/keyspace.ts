@@ -147,7 +147,10 @@ export class Keyspace<Value, Indexes = any> {
     this.#indexes =
       options.indexes === undefined
         ? undefined
-        : openIndexes(context, name, options.indexes, (key, bytes) => this.#decodeOrThrow(key, bytes))
+        : openIndexes(context, name, options.indexes, {
+            read: (key, bytes) => this.#decodeOrThrow(key, bytes),
+            readWithoutSchema: (bytes) => this.#codec.decode(bytes),
+          })
     this.#writes = this.#indexes === undefined ? store : new IndexedWrites(this.#indexes)
   }
 

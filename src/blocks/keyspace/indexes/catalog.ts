@@ -95,6 +95,18 @@ export async function writeCatalog(
   return (await context.store.commit(transaction, call.options())).committed
 }
 
+export function outdatedError(
+  space: IndexedKeyspace,
+  catalog: Catalog,
+  { name, version }: DeclaredIndex,
+  action: string,
+): DureError {
+  return new DureError(
+    'unsupported',
+    `${space.where}: the index ${name} is stored with version ${catalog.find(name)!.version}, but this process declares version ${version}, so it cannot ${action}: run the newer program, or after a rollback declare a higher version or run dure index drop ${space.name} ${name}`,
+  )
+}
+
 /** Thrown when a user without write access declares an index whose definition no writer has stored yet. */
 export class IndexNotStoredError extends DureError {}
 

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { IndexKeys } from '../../../ports/key-value/change-marks.ts'
-import type { Stored } from '../../../ports/key-value/key-value-store.ts'
+import type { KeyRange, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { type Binary, bytesOf, toBinary } from './index-value.ts'
 
 /**
@@ -8,7 +8,7 @@ import { type Binary, bytesOf, toBinary } from './index-value.ts'
  * that wrote the row does not declare this index, and so cannot compute the value.
  */
 export const PENDING = '\x02'
-/** A marker that stands in place of the index value in an entry's key. It means that the row cannot be indexed. */
+/** A marker that stands in place of the index value in an entry's key. It means that a process could not index the row. */
 export const SKIPPED = '\x03'
 /**
  * Marks a uniqueness violation. An index entry whose key ends with `DUPLICATE + value` records that several rows have
@@ -78,6 +78,11 @@ export class IndexLayout {
 
   entry(slot: Slot, key: Binary = ''): Uint8Array {
     return bytesOf(this.#entries + slot + key)
+  }
+
+  /** The `PENDING` and `SKIPPED` entries of an index. */
+  unindexed(index: string): KeyRange {
+    return { from: this.entry(slotOf(index, PENDING)), to: this.entry(slotOf(index, DUPLICATE)) }
   }
 
   progress(index: string): Uint8Array {

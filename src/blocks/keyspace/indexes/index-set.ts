@@ -32,11 +32,8 @@ export class IndexSet {
    * the version of the index definitions at that time, and applies until they change.
    */
   tooLargeToScanAt: Version | undefined
-  /**
-   * The names of the indexes that `warnOfWrongShape` has already checked. That check runs when a lookup finds nothing,
-   * and detects a scalar lookup in an index of arrays, or the reverse.
-   */
-  readonly shapeChecked = new Set<string>()
+  /** The parts of lookups whose type `LookupTypes` need not check again. */
+  readonly checkedLookups = new Set<string>()
 
   constructor(space: IndexedKeyspace) {
     this.space = space
@@ -71,9 +68,13 @@ export class IndexSet {
     if (this.#catalog === undefined) this.#firstLoad = loading
     const catalog = await loading
     this.#catalog = catalog
-    // Start the index build in the background. Its rejection is ignored because it reports its own errors.
-    if (this.#hasWork(catalog)) this.#build().catch(() => undefined)
+    if (this.#hasWork(catalog)) this.startBuild()
     return catalog
+  }
+
+  startBuild(): void {
+    // The rejection is ignored because the build reports its own errors.
+    this.#build().catch(() => undefined)
   }
 
   /** Like `load`, but waits up to `waitMs` for `indexes` to be built. They may still be incomplete afterwards. */

@@ -52,8 +52,24 @@ export function encodeIndexPrefix(prefix: unknown, subject: string): Binary {
   )
 }
 
-/** Whether an encoded value is an array. Arrays sort after all other values. */
-export const isCompound = (encoded: Binary): boolean => encoded.startsWith(ARRAY)
+/** The types of index values, each with the range of its tags. */
+const TYPES = [
+  { name: 'a boolean', from: FALSE, to: NUMBER },
+  { name: 'a number', from: NUMBER, to: STRING },
+  { name: 'a string or a Date', from: STRING, to: ARRAY },
+  { name: 'an array', from: ARRAY, to: VALUES_TO },
+] as const
+
+export const typeAt = (encoded: Binary, offset: number): (typeof TYPES)[number] =>
+  TYPES.find(({ to }) => encoded[offset]! < to)!
+
+/** Returns the offset of an encoded value, which is 0, and then that of each element if it is an array. */
+export function partOffsets(encoded: Binary): number[] {
+  const offsets = [0]
+  if (encoded[0] === ARRAY)
+    for (let at = 1; encoded[at] !== ARRAY_END; at = endOfValue(encoded, at)) offsets.push(at)
+  return offsets
+}
 
 /** Returns the offset just after the encoded value that starts at `start`. */
 export function endOfValue(encoded: Binary, start = 0): number {

@@ -16,6 +16,7 @@ export interface IndexedKeyspace {
   readonly declared: ReadonlyMap<string, DeclaredIndex>
   /** Decodes a stored value, or throws `corrupt`. */
   read(key: string, bytes: Uint8Array): unknown
+  readWithoutSchema(bytes: Uint8Array): unknown
 }
 
 export const quotedKey = (key: Binary): string => JSON.stringify(textOfBinary(key))

@@ -5,6 +5,7 @@ import { testDure } from '../../../entries/testing.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { settingsKey } from '../../../ports/key-value/keyspace-settings.ts'
 import { absent } from '../../../ports/key-value/version.ts'
+import { nodeTime } from '../../../runtime/node/node-time.ts'
 
 interface Item {
   readonly n: number
@@ -27,12 +28,12 @@ async function setUp() {
 }
 
 /** A client of the same store, with some members replaced. */
-function clientWith({ store }: Dure, members: Partial<KeyValueStore>): Dure {
+function clientWith({ store }: Dure, members: Partial<KeyValueStore>, runtime?: typeof nodeTime): Dure {
   const get = (_: object, name: keyof KeyValueStore) => {
     const member = name in members ? members[name] : store[name]
     return typeof member === 'function' ? member.bind(store) : member
   }
-  return new Dure(new Proxy<KeyValueStore>(store, { get }), undefined, { logger: { warn() {}, error() {} } })
+  return new Dure(new Proxy<KeyValueStore>(store, { get }), runtime, { logger: { warn() {}, error() {} } })
 }
 
 async function fill(keyspace: Keyspace<Item>, count: number): Promise<void> {
@@ -160,7 +161,7 @@ test('an open handle enforces a unique index on few rows, although its new build
   await items.put('old', { n: 2, code: 'x' })
 })
 
-test('a unique index on many rows is enforced against those indexed so far, and names the duplicates at its end', async () => {
+test('a unique index on many rows accepts no new value until it is built, and then names the duplicates', async () => {
   const { dure, events, items, plain } = await setUp()
   await fill(plain, 1_100)
   await plain.put('early', { n: 1, code: 'indexed' })
@@ -173,8 +174,10 @@ test('a unique index on many rows is enforced against those indexed so far, and 
   }).keyspace<Item>('items', { indexes: { code: indexes.code } })
   await expect(stalled.index('code').ready()).rejects.toThrow('has stopped')
   await expect(stalled.put('a', { n: 1, code: 'indexed' })).rejects.toThrow('"early" already has')
-  await stalled.put('a', { n: 1, code: 'unindexed' })
-  await expect(stalled.put('b', { n: 1, code: 'unindexed' })).rejects.toThrow('"a" already has')
+  await expect(stalled.put('a', { n: 1, code: 'unindexed' })).rejects.toThrow('has stopped')
+  await stalled.put('late', { n: 2, code: 'unindexed' })
+  await stalled.put('without-code', { n: 2 })
+  await plain.put('a', { n: 1, code: 'unindexed' })
 
   await expect(items.index('code').ready()).rejects.toThrow('the keys "a" and "late" have the same value')
   expect(events).toEqual(['not-unique'])
@@ -187,20 +190,45 @@ test('a unique index on many rows is enforced against those indexed so far, and 
   await expect(items.index('code').ready()).rejects.toMatchObject({ code: 'not-unique' })
 })
 
-test('a unique index on few rows stays enforced while it is being dropped', async () => {
-  const { dure, items } = await setUp()
-  await items.put('a', { n: 1, code: 'x' })
-  const dropper = clientWith(dure, {
-    commit: (transaction, options) =>
-      transaction.operations[0]!.kind === 'delete'
-        ? Promise.reject(new DureError('closed', 'the drop has stopped'))
-        : dure.store.commit(transaction, options),
+test('a new unique value is refused if the build of many rows outlasts the write', async () => {
+  const { dure, plain } = await setUp()
+  await fill(plain, 1_100)
+  const commit: KeyValueStore['commit'] = (transaction, options) =>
+    text(transaction.operations[0]!.key).includes('\0build\0')
+      ? new Promise(() => {})
+      : dure.store.commit(transaction, options)
+  // Every wait ends at once, and no deadline passes.
+  const runtime = {
+    ...nodeTime,
+    clock: { wallMs: () => 0, monotonicMs: () => 0 },
+    timer: (_delayMs: number, fire: () => void) => nodeTime.timer(0, fire),
+  }
+  const items = clientWith(dure, { commit }, runtime).keyspace<Item>('items', { indexes })
+  await expect(items.put('a', { n: 1, code: 'x' })).rejects.toMatchObject({
+    code: 'unavailable',
+    retryable: true,
+    outcome: 'failed',
   })
-  await expect(dropper.keyspace('items').dropIndex('code')).rejects.toThrow('has stopped')
-  await expect(items.put('b', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
-  await items.put('b', { n: 1, code: 'y' })
-  await items.index('code').ready()
 })
+
+test.for([0, 1_100])(
+  'a unique index on %i more rows stays enforced while it is being dropped',
+  async (count) => {
+    const { dure, items, plain } = await setUp()
+    await fill(plain, count)
+    await items.put('z', { n: 1, code: 'x' })
+    const dropper = clientWith(dure, {
+      commit: (transaction, options) =>
+        transaction.operations[0]!.kind === 'delete'
+          ? Promise.reject(new DureError('closed', 'the drop has stopped'))
+          : dure.store.commit(transaction, options),
+    })
+    await expect(dropper.keyspace('items').dropIndex('code')).rejects.toThrow('has stopped')
+    await expect(items.put('b', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
+    await items.put('b', { n: 1, code: 'y' })
+    await items.index('code').ready()
+  },
+)
 
 test('an update with a unique index takes one read and one commit', async () => {
   const { dure } = await setUp()
@@ -233,6 +261,34 @@ test('an empty read with a value of the wrong shape is reported', async () => {
   expect(events).toEqual([])
   await pairs.index('pair').list({ prefix: 'a' })
   expect(events).toEqual(['index-lookup-shape'])
+})
+
+test('a bound is accepted if any value has its type, and is also checked by a scan', async () => {
+  const { dure, events, items, plain } = await setUp()
+  await plain.put('a', { n: 1 })
+  await expect(items.query({ index: { name: 'n', to: '5' } })).rejects.toThrow('pass a number')
+  await items.index('n').list({ equals: '1' })
+  expect(events).toEqual(['index-lookup-shape'])
+  const mixed = dure.keyspace<Item>('mixed', { indexes: { any: { by: ({ code, n }) => code ?? n } } })
+  await mixed.put('a', { n: 1 })
+  await mixed.put('b', { n: 1, code: 'x' })
+  expect((await mixed.index('any').list({ to: 'b' })).entries).toMatchObject([{ key: 'a' }])
+})
+
+test('ready() indexes the rows that another release skipped, also behind many that stay skipped', async () => {
+  const { dure, plain } = await setUp()
+  await fill(plain, 100)
+  await plain.put('z', { n: 100, code: 'X' })
+  const release = (min: number) =>
+    dure
+      .keyspace('items', {
+        schema: z.object({ n: z.number().min(min), code: z.string().toLowerCase() }),
+        indexes,
+      })
+      .index('code')
+  await release(101).ready()
+  await release(100).ready()
+  expect((await release(100).get('x')).key).toBe('z')
 })
 
 test('a write names the indexes after the keyspace was created again as another kind', async () => {

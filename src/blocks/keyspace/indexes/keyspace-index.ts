@@ -13,7 +13,7 @@ import type { ListedEntry } from '../list-options.ts'
 import { checkPageSize } from '../query/query.ts'
 import { checkOnUnreadable, type OnUnreadable } from '../unreadable-entry.ts'
 import { progressOf } from './build.ts'
-import type { Catalog } from './catalog.ts'
+import { type Catalog, outdatedError } from './catalog.ts'
 import { Duplicates } from './duplicates.ts'
 import { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
@@ -21,7 +21,7 @@ import { restOf, SKIPPED, slotOf } from './index-layout.ts'
 import { boundsOf, type IndexRange, indexRangeNames, tokenOf } from './index-range.ts'
 import type { IndexSet } from './index-set.ts'
 import { type IndexValue, textOfBinary } from './index-value.ts'
-import { warnOfWrongShape } from './lookup-shape.ts'
+import { LookupTypes } from './lookup-types.ts'
 import { type Hit, IndexRead, type ReadRequest, type TransactionReads } from './read-index.ts'
 import { Repair } from './repair.ts'
 
@@ -112,7 +112,8 @@ const GET_ATTEMPTS = 3
  * Guarantee: a read sees every write that completed before it began, including those of writers that do not declare the
  * index. Every returned row matches the request. A row that is written during the read may be seen in either state.
  *
- * Errors: `unavailable` while the index is being built; `invalid` if `by` was changed without raising `version`.
+ * Errors: `unavailable` while the index is being built; `invalid` if `by` was changed without raising `version`, or
+ * if `from` or `to` has another type than the values of the index.
  */
 export class KeyspaceIndex<Value, By = IndexValue> {
   readonly name: string
@@ -203,7 +204,9 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     validateCallOptions(options)
     const { space } = this.#set
     const call = new IndexCall(space.context, space.where, options)
-    await new Repair(space, await this.#readyCatalog(call), call).foreignWrites([this.#index])
+    const repair = new Repair(space, await this.#readyCatalog(call), call)
+    await repair.foreignWrites([this.#index])
+    await repair.allSkippedRows(this.#index)
     if (this.#index.unique) await new Duplicates(space, this.#index, call).requireNone()
   }
 
@@ -223,11 +226,13 @@ export class KeyspaceIndex<Value, By = IndexValue> {
       for (let attempt = 1; ; attempt++) {
         const read = new IndexRead(set.space, this.#index, catalog, call, reads)
         const hits = await read.run(request)
-        if (hits.length === 0) await warnOfWrongShape(set, this.name, range, call)
-        if (reads !== undefined) return hits
-        if (!(await isCurrent(catalog, call))) catalog = await this.#readyCatalog(call)
-        else if (verb === 'list' || hits.length > 0 || !read.sawStaleEntry || attempt >= GET_ATTEMPTS)
-          return hits
+        if (reads === undefined && !(await isCurrent(catalog, call))) {
+          catalog = await this.#readyCatalog(call)
+          continue
+        }
+        await new LookupTypes(set, this.#index, range).checkIndex(hits, catalog, call)
+        const mayHaveMoved = verb === 'get' && hits.length === 0 && read.sawStaleEntry
+        if (reads !== undefined || !mayHaveMoved || attempt >= GET_ATTEMPTS) return hits
       }
     }
     return inSpan({}, { name: `${verb} ${set.space.name}.${this.name}` }, () => call.reading(readHits))
@@ -235,17 +240,12 @@ export class KeyspaceIndex<Value, By = IndexValue> {
 
   async #readyCatalog(call: IndexCall): Promise<Catalog> {
     const { where } = this.#set.space
-    const { name, version } = this.#index
+    const { name } = this.#index
     call.obstacle = `the index ${name} may still be building; wait for it with index('${name}').ready()`
     // Wait at most 80% of the remaining time for the build, and leave the rest for the read itself.
     const catalog = await this.#set.loadBuilt([this.#index], call.leftMs * 0.8, call)
     if (catalog.isReady(this.#index)) return catalog
-    if (catalog.unknown.includes(name)) {
-      throw new DureError(
-        'unsupported',
-        `${where}: the index ${name} is stored with version ${catalog.find(name)!.version}, but this process declares version ${version}: run the newer program, or declare a higher version`,
-      )
-    }
+    if (catalog.unknown.includes(name)) throw outdatedError(this.#set.space, catalog, this.#index, 'read it')
     throw new DureError(
       'unavailable',
       `${where}: the index ${name} is still being built: wait for it with index('${name}').ready(), or use query({ index: '${name}' }), which scans until then`,

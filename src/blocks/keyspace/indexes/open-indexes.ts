@@ -10,15 +10,19 @@ import { IndexLayout } from './index-layout.ts'
 import { IndexSet } from './index-set.ts'
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
 
+type Readers = Pick<IndexedKeyspace, 'read' | 'readWithoutSchema'>
+
 /** Validates the option `indexes` of a keyspace. Returns undefined if it declares none. */
 export function openIndexes(
   context: BlockContext | undefined,
   keyspace: string,
   definitions: unknown,
-  read: IndexedKeyspace['read'],
+  readers: Readers,
 ): IndexSet | undefined {
   const declared = declaredIndexes(definitions)
-  return declared.size === 0 ? undefined : new IndexSet({ ...spaceOf(context, keyspace), declared, read })
+  return declared.size === 0
+    ? undefined
+    : new IndexSet({ ...spaceOf(context, keyspace), declared, ...readers })
 }
 
 export function declaredIndexOf(set: IndexSet | undefined, keyspace: string, name: unknown): DeclaredIndex {
@@ -46,15 +50,15 @@ export async function dropUndeclaredIndex(
     const found = `keyspace ${keyspace} declares the index ${name}, and would build it again`
     refuseArgument(found, 'remove it from `indexes` first; to rebuild it, raise its `version` instead')
   }
-  // Dropping an index decodes no rows, so `read` can be a stub.
-  const space = { ...spaceOf(context, keyspace), declared: new Map(), read: () => undefined }
+  // Dropping an index decodes no rows.
+  const space = { ...spaceOf(context, keyspace), declared: new Map(), read() {}, readWithoutSchema() {} }
   return dropIndex(space, name, new IndexCall(space.context, space.where, options))
 }
 
 function spaceOf(
   context: BlockContext | undefined,
   name: string,
-): Omit<IndexedKeyspace, 'declared' | 'read'> {
+): Omit<IndexedKeyspace, 'declared' | keyof Readers> {
   const where = `keyspace ${name}`
   if (context === undefined)
     refuseArgument(`${where} was made with \`new Keyspace\`, which has no indexes`, 'use `dure.keyspace`')

@@ -2,6 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type {
   Comparison,
   Expiry,
+  KeyRange,
   Operation,
   RangeComparison,
   StoredRow,
@@ -10,13 +11,13 @@ import { limits, refuseArgument, refuseCommitSize } from '../../../ports/key-val
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { finishDrop } from './build.ts'
-import type { Catalog } from './catalog.ts'
+import { type Catalog, outdatedError } from './catalog.ts'
 import type { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import {
   decodeRecord,
+  indexOfSlot,
   NO_RECORD,
-  PENDING,
   type RowRecord,
   restOf,
   type Slot,
@@ -27,6 +28,7 @@ import { type Binary, textOfBinary } from './index-value.ts'
 import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
 import { Repair } from './repair.ts'
 import { rowOperations } from './row-change.ts'
+import { estimatedValueOf } from './row-values.ts'
 
 /** The comparisons and operations that a commit must add to its own writes, so that the indexes stay correct. */
 export interface IndexChanges {
@@ -82,7 +84,7 @@ const NEW_ROW: RowState = { record: NO_RECORD, version: absent, isMarked: false 
 const UNIQUE_BUILD_WAIT_MS = 1_000
 /**
  * While a unique index is being built, a write checks uniqueness by scanning the keyspace, if it has at most this many
- * rows.
+ * rows. Otherwise it waits for the build.
  */
 const UNIQUE_SCAN_ROWS_MAX = 1_000
 
@@ -136,7 +138,7 @@ export class WritePlanner {
   async assumingInsert(): Promise<IndexChanges> {
     const catalog = await this.#catalog()
     const { slots, claims } = this.#slots(catalog)
-    if (this.#claimsToScan(catalog, claims).length > 0 || this.#droppingUnique(catalog) !== undefined)
+    if (claims.some(({ index }) => !catalog.isReady(index)) || this.#unenforceable(catalog) !== undefined)
       return this.afterReading(false)
     if (claims.length > 0)
       await this.#space.context.store.syncChangeMarks?.(this.#space.name, this.#call.options())
@@ -160,11 +162,8 @@ export class WritePlanner {
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
     for (let catalog = await this.#catalog(); ; ) {
-      const dropping = this.#droppingUnique(catalog)
-      if (dropping !== undefined && (await this.#isSmall(catalog))) {
-        // A unique index cannot be checked while it is being dropped, so finish the drop and create the index again.
-        await finishDrop(this.#space, dropping, this.#call)
-        catalog = await this.#set.load(this.#call)
+      if (this.#unenforceable(catalog) !== undefined) {
+        catalog = await this.#restoreEnforcement()
         continue
       }
       const { slots, claims } = this.#slots(catalog)
@@ -183,7 +182,13 @@ export class WritePlanner {
       }
       if (holders !== undefined && !(await this.#areFree(claims, holders, repair))) continue
       await this.#checkUnrepairedRows([...unrepaired], claims)
-      await this.#checkUnindexedRows(catalog, claims)
+      const unchecked = await this.#checkUnindexedRows(catalog, claims)
+      if (unchecked !== undefined) {
+        // The entries built so far may already show that the value is taken.
+        if (!repairsFirst) return this.afterReading(true)
+        catalog = await this.#waitForBuild(unchecked)
+        continue
+      }
       this.#set.expectsInsert = found.every(({ exists }) => !exists)
       const rows = this.#writes.map((_, i) => ({
         record: decodeRecord(found[2 * i]!),
@@ -229,10 +234,41 @@ export class WritePlanner {
     return { ...prefixRange(layout.entry(slot)), rows: held }
   }
 
-  /** Returns the name of a unique index that is being dropped but that this process still declares, if any. */
-  #droppingUnique({ stored }: Catalog): string | undefined {
-    const { declared } = this.#space
-    return stored.find(({ name, state }) => state === 'dropping' && declared.get(name)?.unique)?.name
+  /** Returns a unique index that this process declares but cannot check, because it is outdated or being dropped. */
+  #unenforceable({ stored, known }: Catalog): DeclaredIndex | undefined {
+    if (this.#writes.every(({ bytes }) => bytes === undefined)) return undefined
+    for (const { name, unique, state } of stored) {
+      const own = this.#space.declared.get(name)
+      if (own === undefined || known.includes(own)) continue
+      if (own.unique || (unique && state !== 'dropping')) return own
+    }
+    return undefined
+  }
+
+  /** Creates an unenforceable index again if it is being dropped, and refuses the write if it is outdated. */
+  async #restoreEnforcement(): Promise<Catalog> {
+    // The cached definitions may be stale.
+    const catalog = await this.#set.load(this.#call)
+    const index = this.#unenforceable(catalog)
+    if (index === undefined) return catalog
+    if (catalog.unknown.includes(index.name))
+      throw outdatedError(this.#space, catalog, index, 'check that a write is unique')
+    if (!(await this.#isSmall(catalog))) return this.#waitForBuild(index)
+    await finishDrop(this.#space, index.name, this.#call)
+    return this.#set.load(this.#call)
+  }
+
+  /** Waits for most of the remaining time, and leaves the rest for the write. */
+  async #waitForBuild(index: DeclaredIndex): Promise<Catalog> {
+    const catalog = await this.#set.loadBuilt([index], this.#call.leftMs * 0.8, this.#call)
+    if (catalog.isReady(index) || catalog.unknown.includes(index.name)) return catalog
+    // Inside an SQL transaction, `loadBuilt` starts no build.
+    this.#set.startBuild()
+    throw new DureError(
+      'unavailable',
+      `${this.#space.where}: cannot check that a write is unique, because the index ${index.name} is still being built: retry, or wait for it with index('${index.name}').ready()`,
+      { retryable: true },
+    )
   }
 
   #catalog(): Catalog | Promise<Catalog> {
@@ -266,7 +302,7 @@ export class WritePlanner {
     if (claims.length === 0) return []
     const { layout } = this.#space
     const names = [...new Set(claims.map(({ index }) => index.name))]
-    return [layout.mark(''), ...names.map((name) => layout.entry(slotOf(name, PENDING)))].map(emptyRange)
+    return [prefixRange(layout.mark('')), ...names.map((name) => layout.unindexed(name))].map(emptyRange)
   }
 
   async #holders(slot: Slot): Promise<RangeComparison> {
@@ -304,11 +340,6 @@ export class WritePlanner {
     return stale.length === 0
   }
 
-  #claimsToScan(catalog: Catalog, claims: readonly UniqueClaim[]): readonly UniqueClaim[] {
-    if (this.#set.tooLargeToScanAt === catalog.comparison.version) return []
-    return claims.filter(({ index }) => !catalog.isReady(index))
-  }
-
   /** Throws `not-unique` if one of these rows, which changed during their repair, has a value that is being written. */
   async #checkUnrepairedRows(unrepaired: readonly Binary[], claims: readonly UniqueClaim[]): Promise<void> {
     if (unrepaired.length === 0) return
@@ -325,23 +356,31 @@ export class WritePlanner {
   /**
    * Scans the rows of a keyspace whose unique index is still being built, and throws `not-unique` if one has a value
    * that is being written. If another process with this index takes the value after the scan, it adds an index entry,
-   * which makes this commit fail.
+   * which makes this commit fail. If there are too many rows, returns an index in which a row takes a new value.
    */
-  async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
-    const claims = this.#claimsToScan(catalog, all)
-    if (claims.length === 0 || !(await this.#isSmall(catalog))) return
-    const range = prefixRange(this.#space.layout.row(''))
-    await this.#checkRows(this.#space.context.store.range(range, this.#call.options()), claims)
+  async #checkUnindexedRows(
+    catalog: Catalog,
+    all: readonly UniqueClaim[],
+  ): Promise<DeclaredIndex | undefined> {
+    const claims = all.filter(({ index }) => !catalog.isReady(index))
+    if (claims.length > 0 && (await this.#isSmall(catalog))) {
+      const range = prefixRange(this.#space.layout.row(''))
+      await this.#checkRows(this.#space.context.store.range(range, this.#call.options()), claims)
+      return undefined
+    }
+    for (const claim of claims) if (!(await this.#holds(claim.write.key, claim))) return claim.index
+    return undefined
   }
 
   /** Throws `not-unique` if a write would take a unique value that one of `rows` has. `rows` must include the written rows. */
   async #checkRows(rows: Iterable<Row> | AsyncIterable<Row>, claims: readonly UniqueClaim[]): Promise<void> {
     const prefix = this.#space.layout.row('')
     const indexes = indexesOf(claims)
-    const holders = new Map<Slot | undefined, Binary[]>(claims.map(({ slot }) => [slot, []]))
+    const holders = new Map<Slot, Binary[]>(claims.map(({ slot }) => [slot, []]))
     for await (const row of rows) {
       const key = restOf(row.key, prefix)
-      for (const index of indexes) holders.get(await this.#slotOfRow(index, key, row.value))?.push(key)
+      for (const index of indexes)
+        for (const slot of await this.#slotsOfRow(index, key, row.value)) holders.get(slot)?.push(key)
     }
     for (const claim of claims) {
       const found = holders.get(claim.slot)!
@@ -363,17 +402,20 @@ export class WritePlanner {
   async #holds(key: Binary, { index, slot }: UniqueClaim): Promise<boolean> {
     const { context, layout } = this.#space
     const row = await context.store.get(layout.row(key), this.#call.options())
-    return row.exists && (await this.#slotOfRow(index, key, row.value)) === slot
+    return row.exists && (await this.#slotsOfRow(index, key, row.value)).includes(slot)
   }
 
-  async #slotOfRow(index: DeclaredIndex, key: Binary, bytes: Uint8Array): Promise<Slot | undefined> {
+  async #slotsOfRow(index: DeclaredIndex, key: Binary, bytes: Uint8Array): Promise<readonly Slot[]> {
     const space = this.#space
     try {
       const value = indexValueOf(space, index, key, await space.read(textOfBinary(key), bytes))
-      return value === undefined ? undefined : slotOf(index.name, value)
+      return value === undefined ? [] : [slotOf(index.name, value)]
     } catch {
-      // Treat a row that cannot be indexed as having no index value. The index build or a later repair reports it.
-      return undefined
+      // Another release may be able to read the row, so it holds every value that it may have.
+      const [record] = await this.#call.get([space.layout.record(key)])
+      const slots = decodeRecord(record!).slots.filter((slot) => indexOfSlot(slot) === index.name)
+      const estimate = estimatedValueOf(space, index, key, bytes)
+      return estimate === undefined ? slots : [...slots, slotOf(index.name, estimate)]
     }
   }
 
@@ -390,7 +432,7 @@ const indexesOf = (claims: readonly UniqueClaim[]): DeclaredIndex[] => [
   ...new Set(claims.map(({ index }) => index)),
 ]
 
-const emptyRange = (prefix: Uint8Array): RangeComparison => ({ ...prefixRange(prefix), rows: [] })
+const emptyRange = (range: KeyRange): RangeComparison => ({ ...range, rows: [] })
 
 /**
  * Throws if a commit has too many operations once the index operations are added. The message explains the limit in

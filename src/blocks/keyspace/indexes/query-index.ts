@@ -10,7 +10,7 @@ import { boundsOf, indexRangeNames, isWithin, tokenOf } from './index-range.ts'
 import type { IndexSet } from './index-set.ts'
 import { binaryOfText } from './index-value.ts'
 import { isCurrent } from './keyspace-index.ts'
-import { warnOfWrongShape } from './lookup-shape.ts'
+import { LookupTypes } from './lookup-types.ts'
 import { type Hit, hitOf, IndexRead, sortHits } from './read-index.ts'
 
 /**
@@ -44,6 +44,7 @@ export async function queryIndex<Value>(
     missing: [],
   })
 
+  const types = new LookupTypes(set, index, range)
   const call = set.call(reading)
   const load = (): Promise<Catalog | undefined> =>
     set.load(call).catch((error: unknown) => {
@@ -56,15 +57,19 @@ export async function queryIndex<Value>(
   for (; catalog?.isReady(index); catalog = await load()) {
     const request = { bounds, count: limit + 1, where: isWanted, onUnreadable }
     const hits = await new IndexRead(set.space, index, catalog, call).run(request)
-    if (hits.length === 0) await warnOfWrongShape(set, index.name, range, call)
-    if (await isCurrent(catalog, call)) return { ...pageOf(hits), index: index.name }
+    if (!(await isCurrent(catalog, call))) continue
+    await types.checkIndex(hits, catalog, call)
+    return { ...pageOf(hits), index: index.name }
   }
 
   const hits: Hit[] = []
   for await (const entry of list(listing)) {
     const hit = hitOf(set.space, index, binaryOfText(entry.key), entry)
-    if (hit !== undefined && isWithin(bounds, hit.position) && isWanted(entry)) hits.push(hit)
+    if (hit === undefined) continue
+    types.observe(hit)
+    if (isWithin(bounds, hit.position) && isWanted(entry)) hits.push(hit)
     if (hits.length > 2 * limit) sortHits(hits, bounds).splice(limit + 1)
   }
+  types.report()
   return pageOf(sortHits(hits, bounds))
 }

@@ -9,11 +9,12 @@ import type { OnUnreadable } from '../unreadable-entry.ts'
 import type { Catalog } from './catalog.ts'
 import { chunksOf, type IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
-import { decodeRecord, PENDING, restOf, slotOf } from './index-layout.ts'
+import { decodeRecord, PENDING, restOf, SKIPPED, slotOf } from './index-layout.ts'
 import { type Bounds, boundsAfter, isWithin } from './index-range.ts'
 import { type Binary, endOfValue, textOfBinary } from './index-value.ts'
 import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
-import { Repair, reportSkipped } from './repair.ts'
+import { Repair } from './repair.ts'
+import { reportSkipped } from './row-values.ts'
 
 /** A row and its position in an index. */
 export interface Hit {
@@ -154,9 +155,12 @@ export class IndexRead {
       try {
         value = row.exists ? await space.read(key, row.value) : undefined
       } catch (error) {
+        hits.push(undefined)
+        // A skipped row has entries only to reserve its value. No release is known to read it, so it fails no read.
+        const [record] = await this.#call.get([space.layout.record(keys[i]!)])
+        if (decodeRecord(record!).slots.includes(slotOf(this.#index.name, SKIPPED))) continue
         if (onUnreadable === undefined) throw error
         await onUnreadable({ key, bytes: row.value!, version: row.version, error: error as DureError })
-        hits.push(undefined)
         continue
       }
       hits.push(
@@ -193,7 +197,8 @@ export class IndexRead {
     const [space, { name, version }] = [this.#space, this.#index]
     const { checksum: indexed, slots } = decodeRecord(stored)
     if (!row.exists || indexed !== checksum(row.value)) return true
-    if (!slots.includes(slotOf(name, value)) || slots.includes(slotOf(name, PENDING))) return true
+    if (!slots.includes(slotOf(name, value))) return true
+    if (slots.includes(slotOf(name, PENDING)) || slots.includes(slotOf(name, SKIPPED))) return true
     let current: unknown
     try {
       current = await space.read(textOfBinary(key), row.value)

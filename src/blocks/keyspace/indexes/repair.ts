@@ -3,16 +3,15 @@ import type { Comparison, Operation, Stored } from '../../../ports/key-value/key
 import { limits } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { hasCode } from '../../core/classify-error.ts'
-import { errorText } from '../../core/error-text.ts'
-import { logOf } from '../../core/monitor.ts'
 import type { Catalog } from './catalog.ts'
 import { Duplicates } from './duplicates.ts'
 import { chunksOf, type IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import { decodeRecord, PENDING, restOf, SKIPPED, type Slot, slotOf } from './index-layout.ts'
-import { type Binary, bytesOf, textOfBinary, toBinary } from './index-value.ts'
-import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
+import { type Binary, bytesOf, toBinary } from './index-value.ts'
+import type { IndexedKeyspace } from './indexed-keyspace.ts'
 import { rowOperations } from './row-change.ts'
+import { reportSkipped, rowValues } from './row-values.ts'
 
 /**
  * Rows repaired per batch. The batch is small because three keys are read for each row, and all must come from one
@@ -60,16 +59,40 @@ export class Repair {
     await context.store.syncChangeMarks?.(name, this.#call.options())
     // Unindexed rows are flagged by a change mark or by a pending index entry. Scan the marks first: another process
     // may turn a mark into a pending entry, and the reverse order could miss that row.
-    const prefixes = [layout.mark(''), ...indexes.map((index) => layout.entry(slotOf(index.name, PENDING)))]
-    for (const prefix of prefixes) {
-      for await (const keys of this.keysUnder(prefix)) {
-        this.#call.obstacle =
-          'many rows were written without their index entries, and are being repaired; wait for that with index(name).ready()'
-        if (keys[0] === '') await this.#verifyAll(left)
-        for (const key of await this.#rowsIfAllowed(keys.filter((key) => key !== ''))) left.add(key)
-      }
+    await this.#rowsUnder(layout.mark(''), left)
+    for (const index of indexes) {
+      if ((await this.#call.range(layout.unindexed(index.name), { limit: 1 })).length === 0) continue
+      await this.#rowsUnder(layout.entry(slotOf(index.name, PENDING)), left)
+      await this.#firstSkippedRows(index, left)
     }
     return left
+  }
+
+  /** Retries every row that a process could not index. */
+  allSkippedRows({ name }: DeclaredIndex): Promise<void> {
+    return this.#rowsUnder(this.#space.layout.entry(slotOf(name, SKIPPED)), new Set())
+  }
+
+  /** Retries skipped rows until a whole batch stays skipped, which bounds the cost of rows that no process can index. */
+  async #firstSkippedRows({ name }: DeclaredIndex, left: Set<Binary>): Promise<void> {
+    const prefix = this.#space.layout.entry(slotOf(name, SKIPPED))
+    for (let tried: Binary[] = []; ; ) {
+      const entries = await this.#call.range(prefixRange(prefix), { limit: BATCH_ROWS })
+      const keys = entries.map(({ key }) => restOf(key, prefix))
+      const untried = keys.filter((key) => !tried.includes(key))
+      for (const key of await this.#rowsIfAllowed(untried)) left.add(key)
+      if (untried.length === 0 || keys.length < BATCH_ROWS) return
+      tried = keys
+    }
+  }
+
+  async #rowsUnder(prefix: Uint8Array, left: Set<Binary>): Promise<void> {
+    for await (const keys of this.keysUnder(prefix)) {
+      this.#call.obstacle =
+        'many rows were written without their index entries, and are being repaired; wait for that with index(name).ready()'
+      if (keys[0] === '') await this.#verifyAll(left)
+      for (const key of await this.#rowsIfAllowed(keys.filter((key) => key !== ''))) left.add(key)
+    }
   }
 
   /** Updates the index entries of these rows, and returns the keys of those that had a conflict. */
@@ -199,7 +222,9 @@ export class Repair {
     const { layout } = this.#space
     const [row, record, mark] = found as [Stored, Stored, Stored]
     const before = decodeRecord(record)
-    const values = row.exists ? await this.#valuesOf(key, row.value) : []
+    const values = row.exists
+      ? await rowValues(this.#space, this.#catalog, { key, bytes: row.value, before })
+      : []
     const isWritten =
       mark.exists ||
       before.checksum !== (row.exists ? checksum(row.value) : undefined) ||
@@ -219,36 +244,9 @@ export class Repair {
     }
   }
 
-  /**
-   * Computes the index values of a row. A row that cannot be indexed is reported and skipped, so that it does not block
-   * the other rows.
-   */
-  async #valuesOf(key: Binary, bytes: Uint8Array): Promise<{ index: DeclaredIndex; value: Binary }[]> {
-    const values: { index: DeclaredIndex; value: Binary }[] = []
-    let row: Promise<unknown> | undefined
-    for (const index of this.#catalog.known) {
-      try {
-        row ??= Promise.resolve(this.#space.read(textOfBinary(key), bytes))
-        const value = indexValueOf(this.#space, index, key, await row)
-        if (value !== undefined) values.push({ index, value })
-      } catch (error) {
-        reportSkipped(this.#space, key, errorText(error))
-        values.push({ index, value: SKIPPED })
-      }
-    }
-    return values
-  }
-
   #fits(key: Binary): boolean {
     if (this.#space.layout.mark(key).length <= limits.keyBytesMax) return true
     reportSkipped(this.#space, key, 'its key is too long for an index entry')
     return false
   }
-}
-
-export function reportSkipped({ context, where }: IndexedKeyspace, key: Binary, reason: string): void {
-  logOf(context).warnOnce(
-    { event: 'row-not-indexed', where, key: textOfBinary(key) },
-    `${where}: the row ${quotedKey(key)} was written without its indexes, and cannot be added to them: ${reason}`,
-  )
 }
