@@ -14,11 +14,17 @@ export interface Item {
   readonly keptCode?: boolean
   /** The highest version of any row just before this write began. */
   readonly startVersion?: number
-  /** Whether the row has a TTL. Once it expires, the row's index entries may be removed before the row is. */
-  readonly expires?: boolean
+  /** Identifies the write of a row with a TTL. */
+  readonly ttlId?: number
 }
 
 export type Row = ListedEntry<Item>
+
+/**
+ * Whether a row's TTL may have passed. Only then may it be missing from an index: a store can remove the expired entries
+ * before the expired row.
+ */
+export type MayHaveExpired = (item: Item) => boolean
 
 export const differenceKinds = [
   'missing-row',
@@ -38,6 +44,7 @@ export interface Observation {
   readonly before: readonly Row[]
   readonly pages: readonly (readonly Row[])[]
   readonly after: readonly Row[]
+  readonly mayHaveExpired: MayHaveExpired
 }
 
 /**
@@ -51,6 +58,7 @@ export function compareWithScans({
   before,
   pages,
   after,
+  mayHaveExpired,
 }: Observation): Difference[] {
   const differences: Difference[] = []
   const listed = pages.flat()
@@ -65,7 +73,8 @@ export function compareWithScans({
   for (const row of after) {
     if (versionsBefore.get(row.key) !== row.version || selects(row.value) === undefined) continue
     const count = listings.get(row.key)?.length ?? 0
-    if (count === 0 && !row.value.expires) report('missing-row', row, 'omitted a row that did not change')
+    if (count === 0 && !mayHaveExpired(row.value))
+      report('missing-row', row, 'omitted a row that did not change')
     if (count > 1) report('wrong-row', row, 'repeated a row that did not change')
   }
   const newestBefore = Math.max(0, ...versionsBefore.values())
@@ -92,13 +101,14 @@ export function compareWithScans({
  *
  * There is one exception: the index may not know of a row that a process without indexes wrote during the newer write.
  */
-export function findDuplicates(snapshot: readonly Row[]): Difference[] {
-  const holders = snapshot.filter(({ value }) => value.code !== undefined && !value.expires)
+export function findDuplicates(snapshot: readonly Row[], mayHaveExpired: MayHaveExpired): Difference[] {
+  const holders = snapshot.filter(({ value }) => value.code !== undefined)
   return holders.flatMap((row): Difference[] => {
     const older = holders.find(
       ({ value, version }) =>
         value.code === row.value.code &&
         version < row.version &&
+        !mayHaveExpired(value) &&
         (!value.isForeign || version <= row.value.startVersion!),
     )
     if (row.value.isForeign || row.value.keptCode || older === undefined) return []

@@ -32,6 +32,8 @@ const CODES = 6
  */
 const COLD_ROWS = 350
 const TTL_MS = 150
+/** No row expires sooner by its writer's clock, which may drift from that of the store. */
+const LIFETIME_MS_MIN = 0.9 * TTL_MS
 /** The number of calls between simulated application releases. Each release rebuilds the index named `late`. */
 const CALLS_PER_RELEASE = 80
 /** Errors that no fault of the store can explain. */
@@ -51,6 +53,7 @@ export const indexes: Workload = {
   plan({ prefix }) {
     const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
     let calls = 0
+    const ages: Ages = []
     const write = (f: string) =>
       repeat(({ random }) => {
         const [key, n, code, kind] = [HOT_ROWS, VALUES, 2 * CODES, 5].map((count) =>
@@ -67,9 +70,9 @@ export const indexes: Workload = {
       load: mix([write('write'), write('write'), write('write-foreign'), compare]),
       finalReads: retried(limit(1, last)),
       atLeast: { write: 10, 'write-foreign': 5, compare: 5, 'compare-all': 1 },
-      prepare: (store, runtime) => new Program({ store, runtime }, name).prepare(),
+      prepare: (store, runtime) => new Program({ store, runtime }, name, ages).prepare(),
       open({ store, runtime }) {
-        const program = new Program({ store, runtime }, name)
+        const program = new Program({ store, runtime }, name, ages)
         return {
           async invoke({ f, value }, { timeoutMs }) {
             const release = 1 + Math.floor(calls++ / CALLS_PER_RELEASE)
@@ -88,6 +91,9 @@ export const indexes: Workload = {
     }
   },
 }
+
+/** For each `ttlId`, returns the milliseconds since that write began, by the clock of its writer. */
+type Ages = (() => number)[]
 
 type WriteRequest = readonly [
   key: number,
@@ -112,10 +118,12 @@ function answerTo(error: unknown): Answer {
 class Program {
   readonly #context: BlockContext
   readonly #plain: Keyspace<Item>
+  readonly #ages: Ages
   #indexed!: Keyspace<Item>
   #release = -1
 
-  constructor(context: BlockContext, name: string) {
+  constructor(context: BlockContext, name: string, ages: Ages) {
+    this.#ages = ages
     // Use a monitor that reports nothing: this workload deliberately writes without declaring the indexes, which can
     // create duplicates.
     this.#context = { ...context, monitor: new Monitor(undefined) }
@@ -144,7 +152,7 @@ class Program {
     const keyspace = isForeign ? this.#plain : this.#indexed
     if (kind === 'delete') return void (await keyspace.delete(`hot${key}`, { timeoutMs }))
     const expires = kind === 'expiring'
-    const item = { n, isForeign, expires, ...(code !== null && { code }) }
+    const item = { n, isForeign, ...(expires && { ttlId: this.#startTtl() }), ...(code !== null && { code }) }
     const options = { timeoutMs, ...(expires && { ttlMs: TTL_MS }) }
     if (isForeign || code === null) return void (await keyspace.put(`hot${key}`, item, options))
     const rows = await this.#scan('hot', timeoutMs)
@@ -178,9 +186,11 @@ class Program {
       const value = by(item)
       return value !== undefined && value >= from && value < to ? value : undefined
     }
+    const mayHaveExpired = ({ ttlId }: Item): boolean =>
+      ttlId !== undefined && this.#ages[ttlId]!() >= LIFETIME_MS_MIN
     return [
-      ...compareWithScans({ index, selects, reverse: range.reverse, before, pages, after }),
-      ...findDuplicates(after),
+      ...compareWithScans({ index, selects, reverse: range.reverse, before, pages, after, mayHaveExpired }),
+      ...findDuplicates(after, mayHaveExpired),
     ]
   }
 
@@ -200,6 +210,12 @@ class Program {
       // Each version of this index orders the rows differently, so the check notices an entry left by an older version.
       late: { by: ({ n }: Item) => (n + version) % 13, version },
     }
+  }
+
+  #startTtl(): number {
+    const { clock } = this.#context.runtime
+    const startMs = clock.monotonicMs()
+    return this.#ages.push(() => clock.monotonicMs() - startMs) - 1
   }
 
   #upgrade(release: number): void {
