@@ -5,6 +5,7 @@ import type { Feature } from './harness/feature.ts'
 import { scenarios } from './harness/scenario.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { Violation } from './harness/verify.ts'
+import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
 import { reservations } from './reservation/application.ts'
 import { sagas } from './sagas/application.ts'
@@ -26,7 +27,7 @@ const MIXES: readonly Record<string, Feature>[] = [
 ]
 
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
-const SOLOS: readonly Record<string, Feature>[] = [{ reservations }]
+const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>
