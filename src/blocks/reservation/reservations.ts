@@ -150,7 +150,7 @@ export class Reservations {
     const request = async (
       url: string,
       payload: unknown,
-      options: CallOptions,
+      options: Pick<CallOptions, 'timeoutMs'>,
       chain: TryChain,
     ): Promise<void> => {
       checkUrl(url)
