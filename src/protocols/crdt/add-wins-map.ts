@@ -50,7 +50,7 @@ export class AddWinsMap extends Mergeable {
   }
 
   has(key: string): boolean {
-    return this.keys().includes(key)
+    return [...(this.#pathNode()?.below.values() ?? [])].some(({ below }) => below.has(key))
   }
 
   /** The keys in sorted order. */

@@ -1,6 +1,7 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { toJson } from '../../foundation/to-json.ts'
+import { copyJson } from './json-value.ts'
 import { Mergeable, type View } from './mergeable.ts'
 import type { MergeableState } from './state.ts'
 
@@ -25,9 +26,9 @@ export class LastWriterRegister<Value = unknown> extends Mergeable {
     super('last-writer-register', actor, state)
   }
 
-  /** The register's current value; undefined before the first write. */
+  /** A copy of the current value; undefined before the first write. */
   get value(): Value | undefined {
-    return this.#last()?.[0]
+    return copyJson(this.#last()?.[0])
   }
 
   /** The timestamp of the current value. */

@@ -1,4 +1,5 @@
 import { toJson } from '../../foundation/to-json.ts'
+import { copyJson } from './json-value.ts'
 import { Mergeable, type View } from './mergeable.ts'
 import type { MergeableState } from './state.ts'
 
@@ -20,9 +21,9 @@ export class MultiValueRegister<Value = unknown> extends Mergeable {
     super('multi-value-register', actor, state)
   }
 
-  /** The current values, ordered by actor name. Empty before the first write; more than one means a conflict. */
+  /** Copies of the values, ordered by actor name. Empty before the first write; more than one means a conflict. */
   get values(): Value[] {
-    return this.view.replica.latestAt(this.view.path).map(({ value }) => value as Value)
+    return this.view.replica.latestAt(this.view.path).map(({ value }) => copyJson(value as Value))
   }
 
   /**

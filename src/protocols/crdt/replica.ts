@@ -1,6 +1,7 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { CausalContext } from './causal-context.ts'
+import { copyJson, equalJson } from './json-value.ts'
 import {
   type ChangeState,
   checkState,
@@ -93,11 +94,14 @@ export class Replica {
   merge(state: MergeableState): void {
     checkState(this.#type, state)
     if (CausalContext.from(state.seen).last(this.#actor) > this.#seen.last(this.#actor)) {
-      throw new DureError(
-        'invalid',
-        `there are changes by ${described(this.#actor)} that were not made here: either two replicas have this name, or this one was ` +
-          'started from an old state. Give each replica a unique name, and a new one if its latest state may have been lost',
-      )
+      throw reusedNameError(`there are changes by ${described(this.#actor)} that were not made here`)
+    }
+    for (const [actor, count, path, value] of state.changes) {
+      const ours = this.#byActor.get(actor)?.get(count)
+      if (ours !== undefined && !(equalJson(ours.path, path) && equalJson(ours.value, value)))
+        throw reusedNameError(
+          `two different changes by ${described(actor)} have the sequence number ${count}`,
+        )
     }
     this.#merge(state)
   }
@@ -122,7 +126,8 @@ export class Replica {
       }
     }
     for (const [actor, count, path, value] of state.changes) {
-      if (!this.#seen.has(actor, count)) this.#insert({ actor, count, path, value })
+      if (!this.#seen.has(actor, count))
+        this.#insert({ actor, count, path: [...path], value: copyJson(value) })
       this.#seen.add(actor, count)
     }
     this.#seen.merge(state.seen)
@@ -177,6 +182,13 @@ const statesOf = (changes: readonly Change[]): ChangeState[] =>
     .toSorted((left, right) =>
       left.actor === right.actor ? left.count - right.count : left.actor < right.actor ? -1 : 1,
     )
-    .map(({ actor, count, path, value }) => [actor, count, path, value])
+    .map(({ actor, count, path, value }) => [actor, count, [...path], copyJson(value)])
 
 const idOf = (actor: string, count: number): string => `${count} ${actor}`
+
+const reusedNameError = (finding: string): DureError =>
+  new DureError(
+    'invalid',
+    `${finding}: either two replicas have this name, or one was started from an old state. ` +
+      'Give each replica a unique name, and a new one if its latest state may have been lost',
+  )

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { AddWinsMap } from './add-wins-map.ts'
 import { AddWinsSet } from './add-wins-set.ts'
 import { Counter } from './counter.ts'
@@ -101,6 +101,54 @@ test('a replica that lost its last changes gets an error that asks for a new nam
   const restored = new Counter('phone', backup)
   expect(() => restored.merge(laptop)).toThrow('there are changes by "phone" that were not made here')
   expect(restored.value).toBe(1)
+})
+
+test('mutating a value, a delta or a state does not change any replica', () => {
+  const reverseAll = (value: unknown): void => {
+    if (Array.isArray(value)) value.reverse().forEach(reverseAll)
+  }
+  const [phone, laptop] = [new AddWinsMap('phone'), new AddWinsMap('laptop')]
+  const deltas = [phone.register('a').set([1, 2], 1), phone.multiValueRegister('b').set([3, 4])]
+  for (const delta of deltas) laptop.merge(delta)
+  const state = phone.toJSON()
+  const replicas = [phone, laptop, new AddWinsMap('tablet', state)]
+  const before = sent(state)
+  const reads = [laptop.register('a').value, laptop.multiValueRegister('b').values]
+  for (const exposed of [...reads, state.changes, ...deltas.map(({ changes }) => changes)]) {
+    reverseAll(exposed)
+    for (const replica of replicas) expect(replica.toJSON()).toEqual(before)
+  }
+})
+
+test.for<[string, (map: AddWinsMap, value: number) => unknown]>([
+  ['set', (map, value) => map.set('a').add(value)],
+  ['counter', (map, value) => map.counter('a').add(value)],
+  ['register', (map, value) => map.register('a').set({ list: [value] }, 1)],
+])('two changes of a %s under one sequence number are rejected, and nothing is merged', ([, change]) => {
+  const [crashed, restarted] = [new AddWinsMap('phone'), new AddWinsMap('phone')]
+  change(crashed, 1)
+  const server = new AddWinsMap('server', crashed.toJSON())
+  change(restarted, 2)
+  restarted.counter('later').add(1)
+  const message = 'two different changes by "phone" have the sequence number 1'
+  expect(() => server.merge(restarted)).toThrow(message)
+  expect(() => restarted.merge(server)).toThrow(message)
+  expect(server.toJSON()).toEqual(crashed.toJSON())
+})
+
+test('a change whose fields were reordered in storage is the same change', () => {
+  const phone = new MultiValueRegister('phone')
+  phone.merge({ ...phone.set({ b: 1, a: 2 }), changes: [['phone', 1, [], { a: 2, b: 1 }]] })
+  expect(phone.values).toEqual([{ a: 2, b: 1 }])
+})
+
+test('a map finds a key of any type without listing its keys', () => {
+  const map = new AddWinsMap('phone')
+  map.counter('a').add(1)
+  map.map('b').set('c').add(1)
+  const keys = vi.spyOn(map, 'keys')
+  expect(['a', 'b', 'c', 'counter'].filter((key) => map.has(key))).toEqual(['a', 'b'])
+  expect(keys).not.toHaveBeenCalled()
 })
 
 test.for([
