@@ -7,6 +7,8 @@ export interface CollectedSpan {
   readonly traceId: string
   readonly spanId: string
   readonly parentId: string | undefined
+  /** Whether the span handles a request or a message. Its caller, such as a proxy, may send no spans. */
+  readonly isEntry?: boolean
   readonly service: string
   readonly name: string
   readonly startMs: number
@@ -45,6 +47,8 @@ const FAILED = 2
 
 const TRACE_ID = /^[\da-f]{32}$/i
 const SPAN_ID = /^[\da-f]{16}$/i
+/** The OTLP span kinds `SERVER` and `CONSUMER`. */
+const ENTRY_KINDS: readonly unknown[] = [2, 5]
 const NO_PARENT = '0'.repeat(16)
 
 // The schema of OTLP attributes. Unknown fields are ignored, as the protocol requires.
@@ -128,6 +132,7 @@ function collected(service: string, sent: unknown): CollectedSpan | undefined {
     traceId: traceId.toLowerCase(),
     spanId: spanId.toLowerCase(),
     parentId: parentId === NO_PARENT ? undefined : parentId.toLowerCase(),
+    isEntry: ENTRY_KINDS.includes(fields.kind),
     service,
     name: short(name),
     startMs: start / 1e6,

@@ -7,6 +7,7 @@ interface Made {
   readonly trace: number
   readonly id: number
   readonly parent?: number
+  readonly kind?: number
   readonly service?: string
   readonly name?: string
   readonly startMs?: number
@@ -21,6 +22,7 @@ const exported = ({
   trace,
   id,
   parent,
+  kind = 1,
   service = 'orders',
   name = 'GET /',
   startMs = 0,
@@ -33,7 +35,10 @@ const exported = ({
       scope: { name: 'dure' },
       spans: [
         {
-          ...{ traceId: hex(trace, 32), spanId: hex(id, 16), name, kind: 1 },
+          traceId: hex(trace, 32),
+          spanId: hex(id, 16),
+          name,
+          kind,
           ...(parent !== undefined && { parentSpanId: hex(parent, 16) }),
           startTimeUnixNano: String(startMs * 1e6),
           endTimeUnixNano: String((startMs + tookMs) * 1e6),
@@ -111,4 +116,20 @@ test('a request comes out of its parts as it was', () => {
   }
   const { spans } = readSpans(exportedTraces.parse(request))
   expect(toExportRequest(spans.map(({ sent }) => sent))).toEqual(request)
+})
+
+test.for([
+  ['server', 2, 2],
+  ['consumer', 2, 5],
+  ['client', 0, 3],
+] as const)('a slow %s span whose parent never arrives exports %i spans', ([, count, kind]) => {
+  const sent: unknown[] = []
+  const collector = new TraceCollector({
+    add: ({ span }) => void sent.push(span),
+    isSampled: () => false,
+    needsCaller: () => false,
+  })
+  for (let trace = 2; trace < 300; trace++) add(collector, { trace, id: 2, parent: 1, kind })
+  add(collector, { trace: 1, id: 3, parent: 2 }, { trace: 1, id: 2, parent: 1, kind, tookMs: 9_000 })
+  expect(sent).toMatchObject(Array(count).fill({ traceId: hex(1, 32) }))
 })

@@ -116,7 +116,7 @@ export class TraceCollector {
       return
     }
     this.#calls.add(trace, span)
-    const room = this.#decide(span, before)
+    const room = this.#decide(trace, span, before)
     if (room !== before) before?.remove(traceId)
     trace.set(spanId, span)
     room.add(traceId, trace, room === before ? 1 : trace.size)
@@ -135,13 +135,13 @@ export class TraceCollector {
    * Chooses a trace's buffer when one of its spans arrives. A trace starts in `#open`. A failed span or a slow root
    * span moves it to `#notable` permanently. Otherwise it moves to `#others` when its root span arrives.
    */
-  #decide(span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
-    if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
+  #decide(trace: Trace, span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
+    const isSlow = mayBeRoot(trace, span) && this.#isSlow(span)
+    if (isSlow || span.error !== undefined || before === this.#notable) return this.#notable
     return span.parentId === undefined ? this.#others : (before ?? this.#open)
   }
 
-  #isSlow({ parentId, service, name, tookMs }: CollectedSpan): boolean {
-    if (parentId !== undefined) return false
+  #isSlow({ service, name, tookMs }: CollectedSpan): boolean {
     const route = `${service}\0${name}`
     const known = this.#routes.get(route) ?? new Latencies()
     if (this.#routes.size < ROUTES_MAX) this.#routes.set(route, known)
@@ -150,6 +150,10 @@ export class TraceCollector {
     return isSlow
   }
 }
+
+/** Whether the span is the root, or may be the topmost span that this collector will receive. */
+const mayBeRoot = (trace: Trace, { parentId, isEntry = false }: CollectedSpan): boolean =>
+  parentId === undefined || (isEntry && !trace.has(parentId))
 
 /**
  * Whether a trace can accept this span. The last part of its capacity is reserved for root spans, failed spans and
