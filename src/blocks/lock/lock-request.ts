@@ -40,8 +40,10 @@ export interface WaitState {
    * Whether the outcome of the commit that joined the queue is known. If not, that commit may still be applied later.
    */
   isOutcomeKnown: boolean
-  /** The id of the cycle that the previous deadlock check found. */
-  cycle: string | undefined
+  /** The cycle that the previous deadlock check found, and when it was first seen. */
+  cycle: { readonly id: string; readonly sinceMs: number } | undefined
+  /** When the wait started or last checked for a deadlock. */
+  checkedMs: number
   /** Whether a holder or waiter ahead of this one has just left the queue. */
   hasPredecessorLeft: boolean
   /**

@@ -17,7 +17,7 @@ import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
 import { retry } from '../core/retry.ts'
-import { cycleId, deadlockError, findCycle, isWithin, isYoungest, selfDeadlockError } from './deadlock.ts'
+import { cycleId, deadlockError, findCycle, isWithin, selfDeadlockError } from './deadlock.ts'
 import { GrantWatches } from './grant-watch.ts'
 import { Handovers, type KnownQueue } from './handovers.ts'
 import { type Held, type LockRequest, markBlocked, type WaitState } from './lock-request.ts'
@@ -40,6 +40,11 @@ import { WaiterKeys } from './waiter-keys.ts'
 
 /** How often a waiter that holds another lock checks for a deadlock. */
 const DEADLOCK_CHECK_MS = 500
+/**
+ * How long a cycle through a semaphore must last. Its holders may have started further calls without awaiting them, as
+ * a crawler does, which looks like a cycle until one holder returns.
+ */
+const SEMAPHORE_CYCLE_MS = 10_000
 const RETRY_DELAY_MS = 500
 /**
  * The timeout of each store call made while waiting for a lock. It is short because a stalled call by the first waiter
@@ -121,6 +126,7 @@ export class WaitQueues {
       session: undefined,
       isOutcomeKnown: false,
       cycle: undefined,
+      checkedMs: this.#context.runtime.clock.monotonicMs(),
       hasPredecessorLeft: false,
       isContended: false,
       hasExpectedGrant: false,
@@ -306,7 +312,7 @@ export class WaitQueues {
       )
     }
     progress.hasPredecessorLeft = deletion !== undefined
-    if (request.isNested && !progress.hasPredecessorLeft) await this.#checkDeadlock(waiter, progress)
+    if (request.isNested) await this.#checkDeadlock(waiter, progress)
     return undefined
   }
 
@@ -375,10 +381,17 @@ export class WaitQueues {
    * same cycle, to rule out a transient one.
    */
   async #checkDeadlock(waiter: Waiter, progress: WaitState): Promise<void> {
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    // A departure usually means progress, but a stream of waiters that give up must not hide a deadlock.
+    if (progress.hasPredecessorLeft && nowMs - progress.checkedMs < 2 * DEADLOCK_CHECK_MS) return
+    progress.checkedMs = nowMs
     const cycle = findCycle(await this.#read(namespaceRange(this.#namespace)), waiter)
-    const id = cycle && cycleId(cycle)
-    if (cycle !== undefined && id === progress.cycle && isYoungest(cycle, waiter)) throw deadlockError(cycle)
-    progress.cycle = id
+    if (cycle === undefined || cycleId(cycle) !== progress.cycle?.id) {
+      progress.cycle = cycle && { id: cycleId(cycle), sinceMs: nowMs }
+      return
+    }
+    const hasSemaphore = cycle.some(({ waiting }) => waiting.permits > 1)
+    if (!hasSemaphore || nowMs - progress.cycle.sinceMs >= SEMAPHORE_CYCLE_MS) throw deadlockError(cycle)
   }
 
   /**
