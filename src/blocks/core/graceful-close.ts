@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../foundation/errors.ts'
 import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
@@ -5,6 +6,26 @@ import { monitorOf } from './monitor.ts'
 
 /** How long `close` waits for the writes that hand unfinished work back to other workers. */
 const RELEASE_TIMEOUT_MS = 2_000
+/** How long `close` waits for the handler that called it, which may in turn be waiting for `close`. */
+const CALLER_WAIT_MS = 1_000
+
+interface HandlerCall {
+  readonly owner: object | undefined
+  isRunning: boolean
+}
+const handlerCalls = new AsyncLocalStorage<HandlerCall>()
+
+/** Runs application code for which the shutdown of `owner` waits. The default owner is that of the enclosing call. */
+export function asHandler<Result>(
+  run: () => Result | Promise<Result>,
+  owner: object | undefined = handlerCalls.getStore()?.owner,
+): Promise<Result> {
+  const call: HandlerCall = { owner, isRunning: true }
+  const end = (): void => void (call.isRunning = false)
+  const running = Promise.resolve(handlerCalls.run(call, run))
+  running.then(end, end)
+  return running
+}
 
 export interface CloseOptions {
   /** How long running handlers may take to finish. By default there is no limit. */
@@ -16,12 +37,15 @@ export interface Closable extends AsyncDisposable {
   /**
    * Graceful shutdown: stops claiming work, and waits for the running handlers. After `timeoutMs` it aborts their
    * signals, and releases their work to other workers. The interrupted attempts do not count toward the retry limit.
+   * Called without `timeoutMs` by one of those handlers, it resolves after a second if that handler is still running.
    */
   close(options?: CloseOptions): Promise<void>
 }
 
 /** The two stages of a worker's shutdown. Each is called at most once, and `stop` is called before `release`. */
 export interface Shutdown {
+  /** The owner that the worker passes to `asHandler`. */
+  readonly owner?: object
   /** Stops claiming new work. Resolves when the work in flight has ended or was released. */
   stop(): Promise<void>
   /** Aborts the signals of the running handlers with this reason, and starts to release their work. */
@@ -41,7 +65,13 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
       closables.delete(worker)
       stopped.abort()
     })
-    if (options?.timeoutMs === undefined) return stopping
+    if (options?.timeoutMs === undefined) {
+      const caller = handlerCalls.getStore()
+      if (caller?.owner === undefined || caller.owner !== shutdown.owner) return stopping
+      // Do not return at once: after `close().then(exit)` the handler ends, and the shutdown must still be awaited.
+      await Promise.race([stopping, pause(runtime, CALLER_WAIT_MS, stopped.signal)])
+      return caller.isRunning ? undefined : stopping
+    }
     await Promise.race([stopping, pause(runtime, options.timeoutMs, stopped.signal)])
     if (stopped.signal.aborted) return stopping
     if (!isReleased)

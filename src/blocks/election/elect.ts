@@ -10,7 +10,7 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { type Closable, type CloseOptions, closable } from '../core/graceful-close.ts'
+import { asHandler, type Closable, type CloseOptions, closable } from '../core/graceful-close.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import type { Held } from '../lock/lock-request.ts'
@@ -43,7 +43,8 @@ export interface Candidate extends Closable {
   /**
    * Resigns, and aborts the leader's signal immediately. Resolves once the leader's function has returned or
    * `timeoutMs` has passed. From then on another process can lead, and this process's writes with `{ holding: lead }`
-   * are rejected.
+   * are rejected. The leader's function may await `close()` itself: that call resolves after a second, and another
+   * process can lead once the function has returned.
    */
   close(options?: CloseOptions): Promise<void>
 }
@@ -111,7 +112,10 @@ export function elect(
       await withDetachedSpan(context, { name: `lead ${name}` }, async (span) => {
         try {
           const leadership = claimOf(context.store, held.rows, termEnd.signal)
-          await unlessAborted(Promise.resolve(lead(leadership)), abandoning.signal)
+          await unlessAborted(
+            asHandler(() => lead(leadership), campaign),
+            abandoning.signal,
+          )
           // The process remains the leader after its function returns, until the term ends.
           if (!termEnd.signal.aborted)
             await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))
@@ -158,6 +162,7 @@ export function elect(
   const ended = run().then(() => void (task ?? campaign.close()))
   let failure: { readonly error: unknown } | undefined
   const worker = closable(context, where, {
+    owner: campaign,
     async stop() {
       closing.abort(closedError(name))
       // Save the error instead of throwing it, because `dure.close` calls this and must go on to close the store. The

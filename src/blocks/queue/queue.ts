@@ -340,6 +340,7 @@ export class Queue<Data, Result = void> {
     const worker = new Worker<Data, Result>(this.#context, this.#session, task, options)
     this.#workers.add(worker)
     return closable(this.#context, where, {
+      owner: worker,
       stop: () => {
         this.#workers.delete(worker)
         onStop?.()

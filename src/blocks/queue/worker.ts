@@ -10,6 +10,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
+import { asHandler } from '../core/graceful-close.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
 import { runSchedules } from '../stored-schedule/schedule-runner.ts'
@@ -218,7 +219,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
       member?.leave()
       release()
     }
-    return this.#executor.execute(job, { free, member })
+    return asHandler(() => this.#executor.execute(job, { free, member }), this)
   }
 
   #breakerChanged(error: unknown): void {

@@ -330,6 +330,7 @@ export class Saga<Input = unknown, Result = unknown> {
     })
     this.#workers.set(runner, worker)
     return {
+      owner: worker,
       release: (reason) => runner.release(reason),
       stop: async () => {
         this.#workers.delete(runner)

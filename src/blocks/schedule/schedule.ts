@@ -124,7 +124,10 @@ export function schedule(
   const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
   const resign = candidate.close
   const graceful = closable(context, where, {
-    stop: () => leader.drain().then(() => resign()),
+    async stop() {
+      await leader.drain()
+      await Promise.all([resign(), candidate.ended])
+    },
     release(reason) {
       // Give up the leadership before interrupting the handler, so that the run is left to the next leader instead of
       // being recorded as failed.

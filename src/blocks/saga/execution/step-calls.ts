@@ -3,6 +3,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { type BlockContext, pause, unlessAborted } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
+import { asHandler } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import { interceptLocks } from '../../lock/lock.ts'
 import { withoutIds } from '../step/call-handler.ts'
@@ -58,7 +59,7 @@ export class StepCalls {
   ): Promise<Result> {
     const handler = { ...call, isOver: false }
     try {
-      return await frames.run({ owner: this, handler }, run)
+      return await frames.run({ owner: this, handler }, () => asHandler(run))
     } finally {
       handler.isOver = true
     }

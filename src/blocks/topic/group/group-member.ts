@@ -7,7 +7,7 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { errorText } from '../../core/error-text.ts'
-import { type Closable, type CloseOptions, closable } from '../../core/graceful-close.ts'
+import { asHandler, type Closable, type CloseOptions, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { TopicContext } from '../topic-context.ts'
@@ -131,6 +131,7 @@ export class GroupMember<Data> implements Closable {
       { health, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
     )
     this.#closable = closable(context, rows.where, {
+      owner: this,
       stop: () => this.#leave(),
       release: (reason) => this.#interrupt(reason),
     })
@@ -315,7 +316,7 @@ export class GroupMember<Data> implements Closable {
     const delivery =
       this.#deliveries.get(lane) ?? new Delivery(this.#context, this.#options, lane.slot, lane.entries[0]!)
     this.#deliveries.set(lane, delivery)
-    return delivery.attempt()
+    return asHandler(() => delivery.attempt(), this)
   }
 
   #applyOutcome(lane: Lane, isDone: boolean): void {
