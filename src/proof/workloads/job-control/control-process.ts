@@ -11,6 +11,7 @@ import type { QueueOptions } from '../../../blocks/queue/queue-options.ts'
 import type { RemoteJob } from '../../../blocks/queue/remote/remote-types.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
+import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import { WorkerGroup } from '../worker-group.ts'
@@ -49,6 +50,9 @@ export const jobLogOf = (value: number): string => `job ${value}`
  * transaction that completes the job.
  */
 export type LogEntry = readonly [event: 'start' | 'confirm', token: number, data: number]
+
+/** The due time of each delayed job when the final reads first saw it. It outlives the process that reads. */
+export type FirstDueTimes = Map<string, number | undefined>
 
 /** A process that adds and cancels jobs, and runs workers for them. */
 export class ControlProcess {
@@ -152,19 +156,33 @@ export class ControlProcess {
    * Returns the final state: the logs by name, each job's state by id, and the number of unfinished items as `left`.
    * Throws while jobs or debounce rows remain, unless `isStalled` reports that no progress is being made.
    */
-  async drained(timeoutMs: number, isStalled: (left: number) => boolean): Promise<Map<string, HistoryValue>> {
+  async drained(
+    timeoutMs: number,
+    dueTimes: FirstDueTimes,
+    isStalled: (left: number) => boolean,
+  ): Promise<Map<string, HistoryValue>> {
     const call = { timeoutMs }
     let left = 0
-    let hasDelayed = false
+    const notDue: string[] = []
     for (const queue of [this.#jobs, this.#debounced]) {
       const { waiting, delayed, running } = await queue.count(call)
       left += waiting + delayed + running
-      hasDelayed ||= delayed > 0
+      if (delayed > 0) notDue.push(...(await this.#notDue(queue, dueTimes, timeoutMs)))
     }
-    for await (const _ of this.#context.store.range(partRange(this.#debounced.name, 'debounce'), call)) left++
-    // A delayed job, such as one added while a clock was ahead, is not stalled. Pass NaN to reset the stall detector,
-    // which restarts whenever the count differs from the previous one.
-    if (left > 0 && !isStalled(hasDelayed ? Number.NaN : left))
+    let due = left - notDue.length
+    for await (const { key } of this.#context.store.range(
+      partRange(this.#debounced.name, 'debounce'),
+      call,
+    )) {
+      left++
+      if (
+        !text(key)
+          .split('\0')
+          .some((part) => notDue.includes(part))
+      )
+        due++
+    }
+    if (left > 0 && !(isStalled(due) && due > 0))
       throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
     const readStates = async (): Promise<Map<string, HistoryValue>> => {
       const states = new Map<string, HistoryValue>()
@@ -181,6 +199,25 @@ export class ControlProcess {
     if (left === 0 && (isLate || !isDeepStrictEqual(states, await readStates())))
       throw new DureError('unavailable', 'a job changed during the final reads')
     return found
+  }
+
+  /**
+   * Returns the key (or id) of each job that is delayed, as by a clock that was ahead, or that shares its key with such a
+   * job. A delay counts only until its due time changes, because a job that is postponed repeatedly may be stalled.
+   */
+  async #notDue(queue: Queue<number>, dueTimes: FirstDueTimes, timeoutMs: number): Promise<string[]> {
+    const keys: string[] = []
+    const delayedKeys = new Set<string>()
+    for (const state of ['delayed', 'waiting'] as const) {
+      for await (const { id, key = id, data, dueAtMs } of queue.list({ state, timeoutMs })) {
+        const shared = queue === this.#debounced ? debounceKeyOf(data!) : key
+        keys.push(shared)
+        if (state === 'waiting') continue
+        if (!dueTimes.has(id)) dueTimes.set(id, dueAtMs)
+        if (dueTimes.get(id) === dueAtMs) delayedKeys.add(shared)
+      }
+    }
+    return keys.filter((key) => delayedKeys.has(key))
   }
 
   #newWorkers(): WorkerGroup {

@@ -3,7 +3,7 @@ import { limit, mix, repeat, retried, stagger } from '../generator/combinators.t
 import { StallDetector } from '../stall-detector.ts'
 import type { Workload } from '../workload.ts'
 import { checkJobControl } from './check-job-control.ts'
-import { ControlProcess } from './control-process.ts'
+import { ControlProcess, type FirstDueTimes } from './control-process.ts'
 
 /** The mean time between two calls. Most of them cause a job, which takes several commits. */
 const MEAN_MS = 40
@@ -39,6 +39,7 @@ export const remoteJobs: Workload = {
 function planOf(prefix: string, hasRemoteWorkers: boolean): ReturnType<Workload['plan']> {
   let [jobs, cancellations, changes, probes] = [0, 0, 0, 0]
   const stall = new StallDetector(STALL_MS_MAX)
+  const dueTimes: FirstDueTimes = new Map()
   const add = repeat(() => ({ f: 'add', value: jobs++ }))
   const cancel = repeat(() => ({
     f: 'cancel',
@@ -68,7 +69,11 @@ function planOf(prefix: string, hasRemoteWorkers: boolean): ReturnType<Workload[
           const number = value as number
           switch (f) {
             case 'drain':
-              return ok(await living.drained(timeoutMs, (left) => stall.isReached(left, clock.monotonicMs())))
+              return ok(
+                await living.drained(timeoutMs, dueTimes, (left) =>
+                  stall.isReached(left, clock.monotonicMs()),
+                ),
+              )
             case 'cancel':
               return ok(await living.cancel(number, timeoutMs))
             case 'shutdown':

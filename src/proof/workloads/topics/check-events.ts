@@ -19,6 +19,7 @@ export const isPoison = (value: number): boolean => value % 100 === 37 && !isBlo
 export function checkEvents(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(
     [
+      'ended-member',
       'lost-event',
       'failed-event',
       'repeated-event',
@@ -29,7 +30,13 @@ export function checkEvents(history: RecordedHistory): CheckResult {
     ],
     {},
   )
-  const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
+  const last = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
+  // If an error has ended a member, the group may never catch up, so the final read returns that error instead.
+  const drain = typeof last?.answer === 'string' ? undefined : last
+  if (last !== undefined && drain === undefined) {
+    const explanation = `A member of the group stopped permanently: ${last.answer}`
+    anomalies.add('ended-member', () => ({ explanation, events: [last.call] }))
+  }
   const calls = operationsOf(history, ['publish', 'change'])
   const found = (drain?.answer ?? new Map()) as HistoryValue as Lists
   const listsOf = (name: string): readonly (readonly [key: string, list: readonly number[]])[] =>

@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import { hasCode } from '../../../blocks/core/classify-error.ts'
+import { errorText } from '../../../blocks/core/error-text.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Event } from '../../../blocks/topic/event.ts'
 import { EVENT_OVERHEAD_BYTES, type GroupLimits } from '../../../blocks/topic/group/group-limits.ts'
@@ -82,6 +84,7 @@ export const topics: Workload = {
   appends: true,
   plan({ prefix }) {
     let count = 0
+    let terminalError: string | undefined
     const place = prefix.replaceAll('/', '-')
     return {
       load: mix([
@@ -96,11 +99,11 @@ export const topics: Workload = {
       ),
       atLeast: { publish: 10, change: 10 },
       open(context) {
-        const member = new Member(context, place)
+        const member = new Member(context, place, (error) => (terminalError ??= errorText(error)))
         return {
           async invoke({ f, value }, { timeoutMs }) {
             member.join()
-            if (f === 'drain') return ok(await member.drained(timeoutMs))
+            if (f === 'drain') return ok(terminalError ?? (await member.drained(timeoutMs)))
             if (context.runtime.random.next() < REJOINS) member.rejoin()
             await (f === 'publish'
               ? member.publish(value as number, timeoutMs)
@@ -123,14 +126,16 @@ class Member {
   readonly #transactions: Transactions
   readonly #changed: Keyspace<number>
   readonly #handled: Keyspace<number>
+  readonly #onEnded: (error: unknown) => void
   readonly #closing = new AbortController()
   /** The latest attempt of each event that this process has started, by event id. */
   readonly #latest = new Map<string, Event<Data>>()
   #leaving: Promise<unknown> | undefined
   #subscription: Promise<Subscription> | undefined
 
-  constructor(context: WorkerContext, place: string) {
+  constructor(context: WorkerContext, place: string, onEnded: (error: unknown) => void) {
     const { store } = context
+    this.#onEnded = onEnded
     this.#context = context
     setMaxListeners(0, this.#closing.signal)
     this.#log = new StoredEventLog(store)
@@ -153,13 +158,16 @@ class Member {
       onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined
+    const allowRejoin = (): void => {
+      if (this.#subscription === joined) this.#subscription = undefined
+    }
     // A defective store can make the consumer group appear deleted, which stops this member. It then rejoins, and the
-    // check reports any missed events.
-    joined
-      .then(({ ended }) => ended)
-      .catch(() => {
-        if (this.#subscription === joined) this.#subscription = undefined
-      })
+    // check reports any missed events. No other error may end a member.
+    const onError = (error: unknown): void =>
+      hasCode(error, 'closed') && errorText(error).includes('was removed')
+        ? allowRejoin()
+        : this.#onEnded(error)
+    joined.then(({ ended }) => ended.catch(onError), allowRejoin)
   }
 
   rejoin(): void {
