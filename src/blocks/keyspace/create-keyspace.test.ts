@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { partitionsKey } from '../../ports/key-value/split-settings.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { createKeyspace, settingsFrom } from './create-keyspace.ts'
 
 test('`type` cannot be combined with `conflicts`', () => {
@@ -28,3 +31,12 @@ test('a failure after the settings were stored has an unknown outcome', async ()
     message: expect.not.stringContaining('Nothing was changed'),
   })
 })
+
+test('a cluster that takes ten seconds to assign partitions is not reported as outdated', () =>
+  inVirtualTime(async ({ start, runtime, sleep }) => {
+    const { store } = start()
+    Object.assign(store, { guarantees: { ...store.guarantees, partitions: true } })
+    void sleep(10_000).then(() => store.put(partitionsKey('visits'), utf8('{}')))
+    const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
+    await expect(createKeyspace({ store, runtime }, 'visits', settings)).resolves.toBeUndefined()
+  }))

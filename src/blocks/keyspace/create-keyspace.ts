@@ -177,12 +177,11 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   return settings
 }
 
-/** How long the contacted node may take to learn of a new keyspace. */
-const PROPAGATION_MS_MAX = 2_000
 /**
- * How long the replicas of a new primary-replica keyspace may take to choose a primary. A longer `timeoutMs` extends it.
+ * How long the cluster may take to serve a new keyspace. It allows for leader elections and slow disks, because a
+ * cluster that has not assigned the keyspace by then is taken to be too old for it. A longer `timeoutMs` extends it.
  */
-const PRIMARY_ELECTION_MS_MAX = 5_000
+const READY_MS_MAX = 30_000
 const POLL_MS = 20
 
 /** The settings of a keyspace that does not use the default replication. */
@@ -223,12 +222,14 @@ export async function createKeyspace(
     )
   }
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
-  const electionMs = Math.max(PRIMARY_ELECTION_MS_MAX, options.timeoutMs ?? 0)
-  const untilMs = runtime.clock.monotonicMs() + (copy === 'primary' ? electionMs : PROPAGATION_MS_MAX)
+  const readyMs = Math.max(READY_MS_MAX, options.timeoutMs ?? 0)
+  const untilMs = runtime.clock.monotonicMs() + readyMs
   while (!(await isServed(store, name, options).catch(explain))) {
     if (runtime.clock.monotonicMs() > untilMs) {
-      await deleteSettings(store, name, options).catch(explain)
-      throw unsupportedError(copy)
+      if (await deleteSettings(store, name, options).catch(explain)) throw unsupportedError(copy)
+      explain(
+        new DureError('timeout', `its replicas did not start within ${readyMs} ms`, { retryable: true }),
+      )
     }
     await sleep(runtime, POLL_MS)
   }
@@ -314,15 +315,16 @@ async function writeSettings(
   throw new DureError('invalid', `the keyspace ${name} has keys already: choose another name`)
 }
 
-/** Deletes the settings of a keyspace, unless the cluster has already assigned its partitions or replicas. */
-async function deleteSettings(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
-  await store.commit(
+/** Deletes the settings of a keyspace. Returns false if the cluster has already assigned its partitions or replicas. */
+async function deleteSettings(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
+  const { committed } = await store.commit(
     {
       comparisons: [partitionsKey(name), placementKey(name)].map((key) => ({ key, version: absent })),
       operations: [{ kind: 'delete', key: settingsKey(name) }],
     },
     options,
   )
+  return committed
 }
 
 const actions = {
