@@ -21,6 +21,7 @@ import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { DatabaseReporter } from '../../src/sql/replicas/database-report.ts'
 import { readDatabases } from '../../src/sql/replicas/inspect.ts'
 import { ShardMaps } from '../../src/sql/shards/shard-map.ts'
+import { expectNoStarvation } from '../blocks/contention-suite.ts'
 import { type SecuredNode, startSecuredNode } from './secured-node.ts'
 
 let node: SecuredNode
@@ -399,4 +400,13 @@ test('a worker that hits the watch limit logs it, and still runs jobs', async ()
   await using _worker = await dure.queue('limited').work(ignore)
   await expect.poll(() => logger.entries[0]?.message).toContain('1 watches')
   await (await node.admin.queue('limited').add(1)).result()
+})
+
+test('writers of a whole keyspace order their transactions, and a writer of a prefix is warned', async () => {
+  const [slow, fast] = [await node.user(['writer:hot/*']), await node.user(['writer:hot/*'])]
+  await expectNoStarvation([slow.dure, fast.dure], 'hot')
+  await slow.dure.store.put(utf8('+priority\0hot\0'), utf8('true'))
+  const { dure, logger } = await node.user(['writer:hot/eu-*'])
+  await dure.transact((tx) => tx.put(dure.keyspace('hot'), 'eu-1', 1))
+  expect(logger.entries.map(({ event }) => event)).toEqual(['transactions-unordered'])
 })

@@ -6,6 +6,7 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from '../promises/eventually.ts'
+import { contentionSuite } from './contention-suite.ts'
 import { indexSuite } from './index-suite.ts'
 import { jobControlSuite } from './job-control-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
@@ -29,6 +30,7 @@ describe('in a directory', PATIENT, () => {
   queueSuite(() => [dure, dure])
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  contentionSuite(() => [dure, dure])
   indexSuite(() => [dure, dure])
   describe('job control', () => jobControlSuite(() => [dure, dure]))
   describe('remote workers', () => remoteWorkerSuite(() => [dure, dure]))
@@ -46,6 +48,7 @@ describe('on a cluster', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  contentionSuite(() => clients)
   indexSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { contentionSuite } from '../blocks/contention-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
 import { jobControlSuite } from '../blocks/job-control-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
@@ -29,6 +30,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  contentionSuite(() => clients)
   indexSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
@@ -189,6 +191,7 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  contentionSuite(() => clients)
   indexSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))

@@ -13,6 +13,7 @@ const kinds = [...keyspaceKinds, ...blockKinds()]
 /** Rows of blocks that the workload does not write, and why. All of them are in the main log, like the rows that it does write. */
 const notWritten: Readonly<Record<string, string>> = {
   '+breaker': 'the state of a circuit breaker, which expires',
+  '+priority': 'the order of contended transactions, which expires',
   '+service': 'a registration, which ends with its process',
   '+request': 'needs an HTTP framework',
   '+retention': 'carried out by the server process',

@@ -38,7 +38,10 @@ export class WaiterCommits {
    * Sends a commit that acquires free locks, batched with others if possible. Requests with a lock name in common are
    * never batched together, because both would find that lock's queue empty.
    */
-  async acquire(change: Required<Omit<Change, 'call'>>, options: CallOptions): Promise<CommitResult> {
+  async acquire(
+    change: Required<Omit<Change, 'call' | 'common'>>,
+    options: CallOptions,
+  ): Promise<CommitResult> {
     const { store, runtime } = this.#context
     const { names, comparisons, ranges, operations } = change
     const isBatched =

@@ -15,13 +15,14 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { StagedCommit, StagedCommits } from '../../ports/key-value/sql-transaction.ts'
-import { absent, type Version } from '../../ports/key-value/version.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import { type Claim, confirmationOf } from '../core/claim/claim.ts'
 import type { IndexSet } from '../keyspace/indexes/index-set.ts'
 import { binaryOfText } from '../keyspace/indexes/index-value.ts'
 import type { JoinIndexRead } from '../keyspace/indexes/keyspace-index.ts'
 import { type Entry, Keyspace, type KeyspaceHandle } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
+import type { UsedRows } from './contention/footprint.ts'
 import { addIndexChanges } from './index-changes.ts'
 import {
   type Changes,
@@ -59,6 +60,7 @@ export class Attempt implements Tx, Staging {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
   readonly #reads: ReadSet
+  readonly #onRead: ReadSource['onRead']
   readonly #isBatched: boolean
   readonly #mayBeStaged: boolean
   readonly #used = new UsedKeys()
@@ -69,6 +71,7 @@ export class Attempt implements Tx, Staging {
   #indexRanges: readonly RangeComparison[] | undefined
   #writeSets: Map<WriteSetClass, WriteSet> | undefined
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
+  #operations: readonly Operation[] | undefined
   #hasEnded = false
 
   /**
@@ -80,6 +83,7 @@ export class Attempt implements Tx, Staging {
     this.#store = source.store
     this.#options = source.options
     this.#reads = new ReadSet(source)
+    this.#onRead = source.onRead
     this.#isBatched = source.batcher !== undefined
   }
 
@@ -96,6 +100,7 @@ export class Attempt implements Tx, Staging {
     const requested = (typeof keys === 'string' ? [keys] : keys).map((key) =>
       this.#used.use(keyspace.name, key, handle.key),
     )
+    if (requested.length > 0) this.#onRead(requested[0]!)
     this.#reads.request(requested)
     const entries: Entry<Value>[] = []
     // An indexed loop is used because an iterator that lives across an `await` costs more than the rest of the loop.
@@ -128,6 +133,7 @@ export class Attempt implements Tx, Staging {
     const handle = this.#handleOf(keyspace)
     checkNames('the part of a keyspace', part, partNames)
     const range = handle.range(part)
+    this.#onRead({ keyspace: keyspace.name, key: range.from })
     const rows = await this.#reads.range(range)
     const found = new Map(rows.map(({ key, value, version }) => [text(key), { key, value, version }]))
     for (const write of this.#writes) {
@@ -305,12 +311,13 @@ export class Attempt implements Tx, Staging {
     return new Set([...this.#reads.all, ...this.#writes].map(({ key }) => text(key)))
   }
 
-  /** The keys that were both read and written, with the versions that were read. */
-  get updates(): ReadonlyMap<string, Version> {
-    const updates = new Map<string, Version>()
-    for (const { key, stored } of this.#writes)
-      if (stored !== undefined) updates.set(text(key), stored.version)
-    return updates
+  get writes(): readonly UsedKey[] {
+    return this.#writes
+  }
+
+  /** Once the commit is built, the writes include index entries. */
+  get usedRows(): UsedRows {
+    return { reads: this.#reads.all, ranges: this.#reads.ranges, writes: this.#operations ?? this.#writes }
   }
 
   /**
@@ -362,6 +369,7 @@ export class Attempt implements Tx, Staging {
     if (this.#writeSets !== undefined) {
       for (const writes of this.#writeSets.values()) await writes.addTo(changes)
     }
+    this.#operations = changes.operations
     return changes
   }
 

@@ -23,6 +23,8 @@ export interface ReadSource {
   readonly consistency: NonNullable<ReadOptions['consistency']>
   /** Undefined if the attempt's reads are not batched with those of other transactions. */
   readonly batcher: ReadBatcher | undefined
+  /** Called before keys of a keyspace are read, with the first of them. */
+  readonly onRead: (first: Pick<UsedKey, 'keyspace' | 'key'>) => void
 }
 
 export interface RangePage {

@@ -20,6 +20,7 @@ export const workloadNames = [
   'watch',
   'mixed',
   'transfers',
+  'contention',
   'locks',
   'elections',
   'permits',

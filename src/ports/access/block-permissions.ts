@@ -47,6 +47,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
     rowsOf('+election', `projection/${withSuffixes(name, '/')}`, access),
     versionsOf(name, access),
   ],
+  '+limiter': (name, access) => [rowsOf('+priority\0+limiter', name, access)],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
   // A role for a sharded database needs the status rows of its shards. Those rows are keyed by each shard's address

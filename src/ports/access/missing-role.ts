@@ -30,6 +30,8 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
     case '+queue':
       if (name.startsWith('+')) return block('+saga', name.slice(1).split(':')[0] || '*')
       return isWrite ? `worker:${name}` : block(space)
+    case '+priority':
+      return missingRole(key.subarray(space.length + 1), access)
     case '+index':
       return `${isWrite ? 'writer' : 'reader'}:${given === '' ? '*' : `${given}/*`}`
     case '+tag':

@@ -118,18 +118,26 @@ const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
  * block stores under a name (`+saga/trip`).
  */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
-  // A keyspace's secondary index rows reveal values from the whole keyspace, so only a pattern that covers the whole
-  // keyspace grants access to them.
-  const indexRows = (prefix: string): Permission[] =>
-    access === 'watch' ? [] : [keysWithPrefix(`${INDEX_KEYSPACE}\0${prefix}`, access)]
-  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...indexRows('')]
+  // A keyspace's index rows and priority table reveal data from the whole keyspace, so only a pattern that covers the
+  // whole keyspace grants access to them.
+  const internalRows = (prefix: string): Permission[] =>
+    access === 'watch'
+      ? []
+      : [INDEX_KEYSPACE, '+priority'].map((space) => keysWithPrefix(`${space}\0${prefix}`, access))
+  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...internalRows('')]
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
   if (space.startsWith('+')) return isReserved(space) ? undefined : blockPermissions(space, rest, access)
-  if (rest === '*') return [keysWithPrefix(`${space}\0`, access), ...indexRows(`${space}\0`)]
-  if (rest.endsWith('*')) return [keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)]
-  const from = utf8(`${space}\0${rest}`)
-  return [{ from, to: utf8(`${space}\0${rest}\0`), access }]
+  if (rest === '*') return [keysWithPrefix(`${space}\0`, access), ...internalRows(`${space}\0`)]
+  const own = rest.endsWith('*')
+    ? keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)
+    : oneKey(`${space}\0${rest}`, access)
+  // Every transaction compares the contention flag of the keyspaces that it writes.
+  return access === 'write' ? [own, oneKey(`+priority\0${space}\0`, 'read')] : [own]
+}
+
+function oneKey(key: string, access: Access): Permission {
+  return { from: utf8(key), to: utf8(`${key}\0`), access }
 }
 
 /**

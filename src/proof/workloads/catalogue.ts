@@ -2,6 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { suggest } from '../verify/catalogue/suggest.ts'
 import { bank } from './bank/bank.ts'
 import { elections, locks, permits, remoteLocks } from './claims/claims.ts'
+import { contention } from './contention/contention.ts'
 import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
@@ -60,6 +61,7 @@ export const workloads: readonly Workload[] = [
   watch,
   mixed,
   transfers,
+  contention,
   locks,
   elections,
   permits,

@@ -53,6 +53,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   watch: ['false-refusal', 'skipped-change', 'repeated-change'],
   mixed: ['lost-write', 'lost-update', 'torn-commit', 'repeated-change'],
   transfers: ['lost-update', 'torn-commit'],
+  contention: ['lost-update'],
   locks: ['lost-update'],
   elections: ['lost-update'],
   permits: ['lost-update'],
@@ -98,6 +99,7 @@ const unhurried: Readonly<Record<string, number>> = {
  * unknown outcome.
  */
 const fewCalls: Readonly<Record<string, number>> = {
+  contention: 15_000,
   jobs: 15_000,
   schedules: 15_000,
   'job-control': 10_000,

@@ -114,7 +114,8 @@ export class CallBatcher<Call extends BatchedCall, Result> {
   }
 }
 
-const isRefusal = (error: unknown): boolean =>
+/** Whether the store refused the request itself, so that nothing was applied. */
+export const isRefusal = (error: unknown): boolean =>
   error instanceof DureError && error.outcome === 'failed' && REFUSALS.includes(error.code)
 
 const hasRoom = <Call, Result>(

@@ -17,6 +17,8 @@ export interface Change extends BatchedCall {
    */
   readonly names: readonly string[]
   readonly comparisons: readonly Comparison[]
+  /** Further comparisons, which follow the others in `found`. A batch sends each of these objects once. */
+  readonly common?: readonly Comparison[]
   readonly ranges?: readonly RangeComparison[]
   readonly operations: readonly Operation[]
 }
@@ -56,11 +58,14 @@ export class CommitBatcher<Changed extends Change = Change> {
     const comparisons: Comparison[] = []
     const ranges: RangeComparison[] = []
     const operations: Operation[] = []
+    const common: Comparison[] = []
     for (const change of changes) {
+      for (const comparison of change.common ?? []) if (!common.includes(comparison)) common.push(comparison)
       for (const comparison of change.comparisons) comparisons.push(comparison)
       if (change.ranges !== undefined) ranges.push(...change.ranges)
       for (const operation of change.operations) operations.push(operation)
     }
+    comparisons.push(...common)
     const extra = this.#extraOperation(changes)
     if (extra !== undefined) operations.push(extra)
     const transaction = ranges.length > 0 ? { comparisons, ranges, operations } : { comparisons, operations }
@@ -69,7 +74,9 @@ export class CommitBatcher<Changed extends Change = Change> {
     const allFound = [...result.found]
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
-      const held = change.comparisons.every(({ version }, i) => version === found[i])
+      const { common: own = [] } = change
+      for (const comparison of own) found.push(result.found[comparisons.lastIndexOf(comparison)]!)
+      const held = [...change.comparisons, ...own].every(({ version }, i) => version === found[i])
       // This change's version checks passed, so another change probably failed the batch. Return undefined to retry
       // this change alone, where conflicts of other changes cannot starve it. The retry also evaluates its range
       // comparisons separately.

@@ -1,0 +1,326 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
+import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type {
+  CommitResult,
+  Comparison,
+  KeyValueStore,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
+import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
+import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transaction.ts'
+import { absent } from '../../ports/key-value/version.ts'
+import type { Timer } from '../../runtime/runtime.ts'
+import type { CommitBatcher } from '../core/batching/commit-batcher.ts'
+import { aborted, type BlockContext, backoffTimers, sleep } from '../core/block-context.ts'
+import { type Claim, commitHolding } from '../core/claim/claim.ts'
+import type { AdaptiveConsistency } from './adaptive-consistency.ts'
+import type { Attempt } from './attempt.ts'
+import { footprintsOf } from './contention/footprint.ts'
+import { commitInOrder, type SendCommit } from './contention/ordered-commit.ts'
+import { Priority, SLOW_RUN_MS } from './contention/priority.ts'
+import type { PriorityTables } from './contention/priority-table.ts'
+import type { StoredResult } from './stored-result.ts'
+import type { Tx } from './tx.ts'
+
+const TIMEOUT_MS = 5_000
+const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
+/** After this many conflicts a transaction gets a timestamp. A slow one gets it after the first. */
+const CONFLICTS_BEFORE_PRIORITY = 3
+/**
+ * After this many further conflicts it gets a new timestamp. They come from writers that are not ordered, such as a
+ * plain `put`, and younger transactions must not wait for as long as those continue.
+ */
+const CONFLICTS_WITH_PRIORITY = 4
+
+/** The transaction whose function is running in the current async context. It is used to detect nesting. */
+interface Running {
+  readonly store: KeyValueStore
+  hasEnded: boolean
+}
+export const running = new AsyncLocalStorage<Running>()
+
+interface TransactionRequest<Result> {
+  readonly body: (tx: Tx) => Result | Promise<Result>
+  readonly storedResult: StoredResult | undefined
+  readonly holding: readonly Claim[]
+  readonly claims: readonly Comparison[]
+  readonly call: SqlCallOptions
+  /** Undefined if the call takes no part in timestamp ordering. */
+  readonly tables: PriorityTables | undefined
+  readonly readPolicy: AdaptiveConsistency
+  readonly commitBatcher: CommitBatcher
+}
+
+type Outcome<Result> = { readonly result: Result } | { readonly error: unknown }
+
+/** One call of `transact`, with its arguments and its deadline. It spans all attempts. */
+export class TransactionCall<Result> {
+  readonly #context: BlockContext
+  readonly #request: TransactionRequest<Result>
+  readonly #timeoutMs: number
+  readonly #deadlineMs: number
+  readonly #timer: Timer
+  readonly #abort: () => void
+  /** Set when the deadline has passed or the signal has fired. */
+  #cancelReason: DureError | undefined
+  /** Rejects the pending call of `within`. */
+  #rejectPending: (reason: DureError) => void = () => {}
+  #attemptStartMs: number
+  #priority: Priority | undefined
+  /** Whether the last attempt did not commit because an older transaction had read one of its keys. */
+  #hasYielded = false
+  /** The conflicts since the call began, or since it got its timestamp. */
+  #conflicts = 0
+  /** How many times the function has run. */
+  attempts = 0
+  /** Whether a commit got no response, and so may have been applied or may still be. */
+  isOutcomeUnknown = false
+
+  constructor(context: BlockContext, request: TransactionRequest<Result>) {
+    this.#context = context
+    this.#request = request
+    this.#timeoutMs = request.call.timeoutMs ?? TIMEOUT_MS
+    this.#attemptStartMs = context.runtime.clock.monotonicMs()
+    this.#deadlineMs = this.#attemptStartMs + this.#timeoutMs
+    const { signal } = request.call
+    this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#cancel(this.#timeoutError()))
+    this.#abort = () => this.#cancel(aborted(signal))
+    if (signal?.aborted) this.#abort()
+    signal?.addEventListener('abort', this.#abort, { once: true })
+  }
+
+  /** Returns the options for the next store call, with the remaining time. */
+  callOptions(): SqlCallOptions {
+    const timeoutMs = this.#deadlineMs - this.#context.runtime.clock.monotonicMs()
+    if (timeoutMs <= 0) throw this.#timeoutError()
+    const { signal, tx } = this.#request.call
+    return tx === undefined ? { signal, timeoutMs } : { signal, timeoutMs, tx }
+  }
+
+  /** Waits until the call may run again after `attempt`, which did not commit. */
+  async awaitTurn(attempt: Attempt): Promise<void> {
+    const { runtime } = this.#context
+    const { tables, call } = this.#request
+    const runMs = runtime.clock.monotonicMs() - this.#attemptStartMs
+    if (!this.#hasYielded) this.#conflicts++
+    const needsPriority =
+      this.#hasYielded || runMs >= SLOW_RUN_MS || this.#conflicts >= CONFLICTS_BEFORE_PRIORITY
+    if (this.hasPriority && this.#conflicts >= CONFLICTS_WITH_PRIORITY) await this.releasePriority()
+    if (tables !== undefined && needsPriority && !this.hasPriority) {
+      this.#priority = new Priority(this.#context, tables, () => this.callOptions())
+      this.#conflicts = 0
+    }
+    if (await this.within(this.#priority?.awaitTurn(footprintsOf(attempt.usedRows), runMs))) return
+    if (this.attempts === 1) return
+    const delayMs = backoffMs(CONFLICT_BACKOFF, this.attempts, runtime.random.next())
+    await sleep(backoffTimers(runtime), delayMs, call.signal)
+  }
+
+  get hasPriority(): boolean {
+    return this.#priority !== undefined
+  }
+
+  async releasePriority(): Promise<void> {
+    const released = this.#priority!.release()
+    this.#priority = undefined
+    // After the deadline or an abort, the release continues in the background and does not change the call's outcome.
+    await this.within(released).catch(() => undefined)
+  }
+
+  /** Runs the function once and commits. Returns undefined if the transaction must be retried. */
+  async attempt(
+    attempt: Attempt,
+    mayCommit: () => boolean,
+  ): Promise<{ readonly result: Result } | undefined> {
+    if (this.attempts++ > 0) this.#attemptStartMs = this.#context.runtime.clock.monotonicMs()
+    this.#hasYielded = false
+    const { storedResult, claims } = this.#request
+    const state: Running = { store: this.#context.store, hasEnded: false }
+    let outcome: Outcome<Result>
+    try {
+      outcome = { result: await this.within(running.run(state, this.#request.body, attempt)) }
+    } catch (error) {
+      if (error === this.#cancelReason) throw error
+      outcome = { error }
+    } finally {
+      // After a timeout the function may still be running. It must no longer use `tx`.
+      attempt.end()
+      state.hasEnded = true
+    }
+    if ('error' in outcome) {
+      // The function may have thrown because its reads were inconsistent. In that case it is retried.
+      if (!(await this.#validateReads(attempt))) return undefined
+      // The transaction may already have committed, through another call with the same idempotency key or a commit
+      // whose response was lost. Seeing its own writes could have made the function throw, so the next attempt
+      // returns the stored result, if there is one.
+      const earlier = await storedResult?.read(this.#context.store, this.callOptions())
+      if (earlier !== undefined) return undefined
+      throw outcome.error
+    }
+    if (!attempt.hasWrites && storedResult === undefined && claims.length === 0) {
+      return (await this.#validateReads(attempt)) ? outcome : undefined
+    }
+    if (attempt.canBeStaged) return this.#stage(attempt, outcome)
+    return mayCommit() ? await this.#commit(attempt, outcome) : undefined
+  }
+
+  /** Awaits `work`, but rejects at the deadline or when the signal fires. Only one call may be pending at a time. */
+  within<Value>(work: Value | Promise<Value>): Promise<Value> {
+    return new Promise((resolve, reject) => {
+      this.#rejectPending = reject
+      if (this.#cancelReason !== undefined) reject(this.#cancelReason)
+      Promise.resolve(work).then(resolve, reject)
+    })
+  }
+
+  /** Releases the timer and the abort listener. It must be called. */
+  end(): void {
+    this.#timer.cancel()
+    this.#request.call.signal?.removeEventListener('abort', this.#abort)
+  }
+
+  #cancel(reason: DureError): void {
+    this.#cancelReason ??= reason
+    this.#rejectPending(reason)
+  }
+
+  async #stage(attempt: Attempt, outcome: { readonly result: Result }): Promise<{ readonly result: Result }> {
+    const { claims, holding, call } = this.#request
+    const staged = await this.within(attempt.staged([...claims, ...attempt.claims]))
+    const send = async () => ({
+      committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
+    })
+    const { committed } = await commitHolding([...holding, ...attempt.confirmedClaims], send, false)
+    if (committed) return outcome
+    throw claimLostError()
+  }
+
+  async #commit(
+    attempt: Attempt,
+    outcome: { readonly result: Result },
+  ): Promise<{ readonly result: Result } | undefined> {
+    const { storedResult, tables } = this.#request
+    const claims = [...this.#request.claims, ...attempt.claims]
+    let changes: Awaited<ReturnType<Attempt['changes']>>
+    try {
+      changes = await attempt.changes(claims)
+    } catch (error) {
+      // Building the commit failed, for example because a value is invalid. Inconsistent reads could have produced that
+      // value, so retry in that case, and throw only if the reads were consistent.
+      if (await this.#validateReads(attempt)) throw error
+      return undefined
+    }
+    const { operations, comparisons } = changes
+    if (storedResult !== undefined) {
+      operations.push(await storedResult.operation(outcome.result))
+      comparisons.push(storedResult.comparison)
+    }
+    checkSize('reads', comparisons.length)
+    checkSize('writes', operations.length)
+    // Inside an SQL transaction, the outcome is not final until that transaction commits.
+    const isFinal = this.#request.call.tx === undefined
+    const send: SendCommit = (all, flags) => {
+      const sendNow = () => this.#send(attempt, comparisons, flags, all)
+      if (claims.length === 0) return sendNow()
+      return commitHolding([...this.#request.holding, ...attempt.confirmedClaims], sendNow, isFinal)
+    }
+    let response: CommitResult | undefined
+    try {
+      response = await (tables === undefined
+        ? send(operations, [])
+        : commitInOrder(
+            { tables, priority: this.#priority, within: (work) => this.within(work) },
+            attempt,
+            changes,
+            send,
+          ))
+    } catch (error) {
+      if (!(error instanceof DureError) || error.outcome === 'failed') throw error
+      this.isOutcomeUnknown = true
+      if (storedResult === undefined) throw error
+      // The commit's outcome is unknown, so retry. The next attempt first reads the result stored under the idempotency
+      // key, which exists only if the commit applied.
+      return undefined
+    }
+    if (response === undefined) {
+      this.#hasYielded = true
+      this.#request.readPolicy.onConflict()
+      return undefined
+    }
+    if (response.committed) {
+      if (isFinal) attempt.committed()
+      return outcome
+    }
+    // Another call with this idempotency key has committed. The next attempt reads its result.
+    if (storedResult !== undefined && response.found.at(-1) !== absent) return undefined
+    if (claims.every(({ version }, i) => response.found[i] === version)) {
+      this.#request.readPolicy.onConflict()
+      return undefined
+    }
+    throw claimLostError()
+  }
+
+  #send(
+    attempt: Attempt,
+    comparisons: readonly Comparison[],
+    flags: readonly Comparison[],
+    operations: readonly Operation[],
+  ): Promise<CommitResult> {
+    const { store } = this.#context
+    const { storedResult, commitBatcher } = this.#request
+    const names = attempt.batchKeys
+    // `names` lists the keys on which the commits in a batch could conflict, so add the idempotency key's row. The rows
+    // of held claims need not be listed: only `tx.confirm` writes them, and transactions that call it are never
+    // batched.
+    if (storedResult !== undefined) names?.push(text(storedResult.comparison.key))
+    const isBatchable = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
+    if (names !== undefined && comparisons.every(isBatchable) && operations.every(isBatchable)) {
+      return commitBatcher.commit({
+        names,
+        comparisons,
+        common: flags,
+        operations,
+        call: () => this.callOptions(),
+      })
+    }
+    const { ranges } = attempt
+    const all = flags.length === 0 ? comparisons : [...comparisons, ...flags]
+    return store.commit(
+      { operations, comparisons: all, ...(ranges.length > 0 && { ranges }) },
+      this.callOptions(),
+    )
+  }
+
+  async #validateReads(attempt: Attempt): Promise<boolean> {
+    const hasConsistentReads = await attempt.hasConsistentReads()
+    if (!hasConsistentReads) this.#request.readPolicy.onConflict()
+    return hasConsistentReads
+  }
+
+  #timeoutError(): DureError {
+    let why = 'its function or the store was too slow'
+    if (this.attempts > 1)
+      why = `its function ran ${this.attempts} times, because of conflicts with other writes`
+    if (this.#hasYielded) why = 'it waited for older transactions that use its keys'
+    return new DureError('timeout', `the transaction did not end within ${this.#timeoutMs} ms: ${why}`, {
+      retryable: true,
+    })
+  }
+}
+
+const claimLostError = (): DureError =>
+  new DureError(
+    'lease-lost',
+    'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now',
+  )
+
+function checkSize(what: 'reads' | 'writes', count: number): void {
+  const limit = limits.commitOperationsMax
+  if (count <= limit) return
+  refuseCommitSize(
+    `the transaction ${what} ${count} keys, including those that its options add`,
+    `at most ${limit} are accepted: ${what === 'reads' ? 'read a range with `tx.list`' : 'write them in several transactions'}`,
+  )
+}
