@@ -45,7 +45,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
       : blockPermissions('+topic', name, access),
   '+projection': (name, access) => [
     rowsOf('+election', `projection/${withSuffixes(name, '/')}`, access),
-    versionsOf(name, access),
+    ...versionsOf(name, access),
   ],
   '+limiter': (name, access) => [rowsOf('+priority\0+limiter', name, access)],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
@@ -66,11 +66,12 @@ const withSuffixes = (name: string, separator: string): string =>
   name.endsWith('*') ? name : `${name}${separator}*`
 
 /** Matches the keyspaces of a projection: `totals-v1` and `totals-v2`, but not `totals-v2-copy` or `totals-vip`. */
-function versionsOf(name: string, access: Access): Permission {
+function versionsOf(name: string, access: Access): Permission[] {
   const isPrefix = name.endsWith('*')
   const prefix = isPrefix ? name.slice(0, -1) : name
   const range = prefix === '' ? { from: utf8('a'), to: utf8('{'), access } : keysWithPrefix(prefix, access)
   // The key range already checks the prefix, so the regular expression skips the prefix's characters and checks only
   // the version suffix.
-  return { ...range, keyspaces: new RegExp(`^.{${prefix.length}${isPrefix ? ',' : ''}}-v\\d+$`) }
+  const keyspaces = new RegExp(`^.{${prefix.length}${isPrefix ? ',' : ''}}-v\\d+$`)
+  return [range, keysWithPrefix(`+priority\0${prefix}`, access)].map((keys) => ({ ...keys, keyspaces }))
 }

@@ -15,7 +15,7 @@ export interface Permission {
   readonly from: Uint8Array
   readonly to: Uint8Array
   readonly access: Access
-  /** If set, the permission applies only to keys whose keyspace name matches this pattern. */
+  /** If set, the permission applies only to the keys and priority tables of keyspaces whose name matches this pattern. */
   readonly keyspaces?: RegExp
 }
 
@@ -26,8 +26,9 @@ export function allows(permission: Permission, access: Access, from: Uint8Array,
     compareBytes(permission.from, from) <= 0 &&
     (to === undefined ? compareBytes(from, permission.to) < 0 : compareBytes(to, permission.to) <= 0)
   if (!isInside || permission.keyspaces === undefined) return isInside
-  const name = text(from).split('\0', 1)[0]!
-  return permission.keyspaces.test(name) && (to === undefined || compareBytes(to, utf8(`${name}\x01`)) <= 0)
+  const [first, second = ''] = text(from).split('\0', 2) as [string, string?]
+  const [name, prefix] = first === '+priority' ? [second, `${first}\0${second}`] : [first, first]
+  return permission.keyspaces.test(name) && (to === undefined || compareBytes(to, utf8(`${prefix}\x01`)) <= 0)
 }
 
 /**

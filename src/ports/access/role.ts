@@ -120,15 +120,19 @@ const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
   // A keyspace's index rows and priority table reveal data from the whole keyspace, so only a pattern that covers the
   // whole keyspace grants access to them.
-  const internalRows = (prefix: string): Permission[] =>
+  const internalRows = (prefix: string, from: string, to: string): Permission[] =>
     access === 'watch'
       ? []
-      : [INDEX_KEYSPACE, '+priority'].map((space) => keysWithPrefix(`${space}\0${prefix}`, access))
-  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...internalRows('')]
+      : [
+          keysWithPrefix(`${INDEX_KEYSPACE}\0${prefix}`, access),
+          { from: utf8(`+priority\0${from}`), to: utf8(`+priority\0${to}`), access },
+        ]
+  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...internalRows('', 'a', '{')]
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
   if (space.startsWith('+')) return isReserved(space) ? undefined : blockPermissions(space, rest, access)
-  if (rest === '*') return [keysWithPrefix(`${space}\0`, access), ...internalRows(`${space}\0`)]
+  if (rest === '*')
+    return [keysWithPrefix(`${space}\0`, access), ...internalRows(`${space}\0`, space, `${space}\x01`)]
   const own = rest.endsWith('*')
     ? keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)
     : oneKey(`${space}\0${rest}`, access)
