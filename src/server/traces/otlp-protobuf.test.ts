@@ -20,6 +20,7 @@ test('what an exporter writes is read as if it were JSON', () => {
       startMs: 1.8e12,
       tookMs: 480,
       error: 'no money',
+      isEntry: true,
       details: { 'dure.a': 'ä', 'dure.n': '-5', 'dure.d': '1.5', 'dure.b': 'true', 'dure.l': 'x, y' },
     },
   ])
