@@ -58,6 +58,7 @@ export function idempotent<Request extends ParsedRequest = ParsedRequest>(
       },
       response: () => buffered!.outcome,
       status: () => statusOf(response),
+      hasEnded: () => response.writableEnded,
       earlierHeaders: () => headerList(response.getHeaders()),
     }
     requests

@@ -109,6 +109,7 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
         .handle(incoming, {
           run,
           status: () => statusOf(reply.raw),
+          hasEnded: () => reply.raw.writableEnded,
           response: () => buffered!.outcome,
           earlierHeaders: () => headerList(reply.getHeaders()),
         })
@@ -126,7 +127,8 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
       handleLast(request)
       const body = nodeRequestBody(reply.request.raw, request, bodyBytesMax)
       bodies.set(request, body)
-      body.then(() => requests.withDeadline(head, next, async () => statusOf(reply.raw)), next)
+      const responder = { status: () => statusOf(reply.raw), hasEnded: () => reply.raw.writableEnded }
+      body.then(() => requests.withDeadline(head, next, responder), next)
     })
     hooks.addHook('onSend', (request, reply, payload, next) => {
       if (!inFlight.has(request) || !reply.raw.destroyed) next(null, payload)

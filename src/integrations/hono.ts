@@ -55,6 +55,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
     const replacement = await requests.handle(request, {
       run: () => next(),
       status: () => c.res.status,
+      hasEnded: () => c.finalized,
       response: () => bufferResponse(c),
       // Create a temporary response to read the headers set by earlier middleware. Reading `c.res` instead would change
       // how Hono merges those headers with the handler's.

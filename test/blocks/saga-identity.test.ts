@@ -84,7 +84,11 @@ const effects: Readonly<Record<string, (dure: TestDure) => Effect | Promise<Effe
     const sent = new Set<unknown>()
     return [
       async (idempotencyKey) =>
-        sent.add((await readRequest('s', '/', { idempotencyKey }, () => undefined)).idempotencyKey),
+        sent.add(
+          new Headers((await readRequest('s', '/', { idempotencyKey }, undefined)).init.headers).get(
+            'idempotency-key',
+          ),
+        ),
       async () => sent.size,
     ]
   },

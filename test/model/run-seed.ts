@@ -1,5 +1,6 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
+import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
 import { scenarios } from './harness/scenario.ts'
@@ -27,7 +28,7 @@ const MIXES: readonly Record<string, Feature>[] = [
 ]
 
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
-const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }]
+const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }, { guard }]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>

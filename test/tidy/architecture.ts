@@ -173,6 +173,7 @@ export const pureUses: Readonly<Record<string, string>> = {
   // These only hash.
   'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
+  'src/blocks/service/derived-keys.ts': 'node:crypto',
   // It only follows promises, as `node:async_hooks` does.
   'src/blocks/saga/execution/late-awaits.ts': 'node:v8',
 }

@@ -1,4 +1,5 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
+import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { BlockContext } from './block-context.ts'
 import { hasCode, isTransient } from './classify-error.ts'
@@ -76,10 +77,12 @@ export class BackgroundTask {
         if (!signal.aborted) this.succeeded()
       }
     }
-    await retryUntilStopped(this.#context.runtime, repeat, {
-      signal,
-      onFailure: (error) => this.failed(error),
-    })
+    await detached(() =>
+      retryUntilStopped(this.#context.runtime, repeat, {
+        signal,
+        onFailure: (error) => this.failed(error),
+      }),
+    )
     this.close()
   }
 

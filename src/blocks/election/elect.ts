@@ -1,5 +1,6 @@
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { recordError, withDetachedSpan } from '../../tracing/in-span.ts'
@@ -159,7 +160,7 @@ export function elect(
   }
 
   // If the election ends with an error, `dure.health()` keeps listing it as failed until the candidate is closed.
-  const ended = run().then(() => void (task ?? campaign.close()))
+  const ended = detached(run).then(() => void (task ?? campaign.close()))
   let failure: { readonly error: unknown } | undefined
   const worker = closable(context, where, {
     owner: campaign,

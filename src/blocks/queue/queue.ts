@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
+import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
@@ -337,7 +338,7 @@ export class Queue<Data, Result = void> {
       return running.run(job, control)
     }
     const task = { queue, perKey, keepMs, keepsResults: true, read, ...running, run }
-    const worker = new Worker<Data, Result>(this.#context, this.#session, task, options)
+    const worker = detached(() => new Worker<Data, Result>(this.#context, this.#session, task, options))
     this.#workers.add(worker)
     return closable(this.#context, where, {
       owner: worker,

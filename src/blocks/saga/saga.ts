@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { detached } from '../../foundation/detached.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
@@ -316,18 +317,21 @@ export class Saga<Input = unknown, Result = unknown> {
     // Create the `Worker` first, because its constructor validates `concurrency`. It claims jobs asynchronously, so
     // `runner` is assigned before `task.run` is called.
     const options: WorkOptions = { concurrency, attempts: NO_LIMIT, ...(onTrouble && { onTrouble }) }
-    const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
-    const runner: SagaRunner = new SagaRunner(this.#context, {
-      name: this.name,
-      version: this.#version,
-      keepMs: this.#keepMs,
-      replaysEachStep: replayEachStep,
-      graceMs,
-      schema: this.#schema,
-      body: (steps, input) => this.#body(steps, input as Input),
-      encodeInput: (input) => encodeInput(this.#type, input),
-      onTrouble,
-    })
+    const worker = detached(() => new Worker<unknown, void>(this.#context, this.#session, task, options))
+    const runner: SagaRunner = detached(
+      () =>
+        new SagaRunner(this.#context, {
+          name: this.name,
+          version: this.#version,
+          keepMs: this.#keepMs,
+          replaysEachStep: replayEachStep,
+          graceMs,
+          schema: this.#schema,
+          body: (steps, input) => this.#body(steps, input as Input),
+          encodeInput: (input) => encodeInput(this.#type, input),
+          onTrouble,
+        }),
+    )
     this.#workers.set(runner, worker)
     return {
       owner: worker,

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../runtime/clock.ts'
+import type { DeriveKey } from './derived-keys.ts'
 
 /**
  * The deadline and idempotency key of the current call, which is either an incoming HTTP request or a call of a
@@ -18,7 +19,7 @@ const contexts = new AsyncLocalStorage<CallContext>()
 
 /**
  * Returns the context of the guarded function or the incoming request that is running, or undefined outside of one.
- * Nested service calls and guarded functions inherit its deadline automatically.
+ * Nested service calls and guarded functions inherit its deadline until it has responded or returned.
  *
  * ```ts
  * const price = guard((sku: string) => fetch(`http://127.0.0.1:3000/${sku}`, { signal: currentCall()!.signal }))
@@ -28,30 +29,69 @@ export const currentCall = (): CurrentCall | undefined => contexts.getStore()
 
 export const currentContext = (): CallContext | undefined => contexts.getStore()
 
+/** A call that has spent more than this fraction of its time in a queue is no fair test of the dependency. */
+const QUEUED_FRACTION_MAX = 0.1
+/** The timeout of a nested call can fire this long before the deadline that it has inherited. */
+const TIMER_ERROR_MS = 2
+
 interface ContextOptions {
   readonly deadlineMs: number
   readonly idempotencyKey?: string | undefined
-  /** Whether the caller retries this call. If so, nested calls are not retried, because retries would multiply. */
+  readonly deriveKey?: DeriveKey | undefined
+  /** Whether the caller retries this call. If so, nested calls only fail over, because retries would multiply. */
   readonly isRetried: boolean
+  /** The enclosing call, whose limits also apply. */
+  readonly outer?: CallContext | undefined
+  /** Whether the handler has responded or returned. Work that it has left behind is then free of its limits. */
+  readonly hasEnded?: () => boolean
 }
 
 export class CallContext implements CurrentCall {
   readonly deadlineMs: number
   readonly idempotencyKey: string | undefined
+  readonly deriveKey: DeriveKey | undefined
   readonly isRetried: boolean
+  readonly #outer: CallContext | undefined
+  readonly #hasEnded: (() => boolean) | undefined
+  #wasQueued: boolean
   readonly #clock: Clock
   /** The controller behind `signal`. It is created on first access, because most functions never use the signal. */
   #controller: AbortController | undefined
   #aborted: { readonly reason: unknown } | undefined
-  #derivedKeyCount = 0
   /** Called on the first access to `signal`, so that the owner of the context can start the deadline timer lazily. */
   onSignal: (() => void) | undefined
 
   constructor(clock: Clock, options: ContextOptions) {
     this.#clock = clock
-    this.deadlineMs = options.deadlineMs
+    const outer = options.outer === undefined ? undefined : options.outer.#running()
+    this.deadlineMs = Math.min(options.deadlineMs, outer?.deadlineMs ?? Number.POSITIVE_INFINITY)
     this.idempotencyKey = options.idempotencyKey
-    this.isRetried = options.isRetried
+    this.deriveKey = options.deriveKey
+    this.isRetried = options.isRetried || outer?.isRetried === true
+    this.#outer = outer
+    this.#hasEnded = options.hasEnded
+    this.#wasQueued = outer?.deadlineMs === this.deadlineMs && outer.#wasQueued
+  }
+
+  #running(): CallContext | undefined {
+    if (!this.#hasEnded?.()) return this
+    return this.#outer === undefined ? undefined : this.#outer.#running()
+  }
+
+  get isExpired(): boolean {
+    return this.leftMs < TIMER_ERROR_MS
+  }
+
+  /** Whether the call has run out of time after waiting in one of this process's queues. */
+  get isCutShort(): boolean {
+    return this.#wasQueued && this.isExpired
+  }
+
+  /** Waits for a turn in one of this process's queues. */
+  async queue(turn: Promise<void>): Promise<void> {
+    const beforeMs = this.leftMs
+    await turn
+    this.#wasQueued ||= beforeMs - this.leftMs > beforeMs * QUEUED_FRACTION_MAX
   }
 
   get leftMs(): number {
@@ -73,13 +113,8 @@ export class CallContext implements CurrentCall {
     this.#controller?.abort(reason)
   }
 
-  isAbortedBy(reason: unknown): boolean {
-    return this.#aborted !== undefined && this.#aborted.reason === reason
-  }
-
-  /** Derives the idempotency key of the next nested call. A retry of this call derives the same sequence of keys. */
-  nextKey(): string | undefined {
-    return this.idempotencyKey === undefined ? undefined : `${this.idempotencyKey}.${++this.#derivedKeyCount}`
+  get isAborted(): boolean {
+    return this.#aborted !== undefined
   }
 
   run<Result>(run: () => Result): Result {

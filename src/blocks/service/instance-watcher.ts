@@ -1,9 +1,13 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import type { BlockContext } from '../core/block-context.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
+
+/** How long after the last instance has left the registry calls wait for one. It exceeds a registration's backoff. */
+const RETURN_MS = 3_000
+const RETURN_POLL_MS = 50
 
 /**
  * A local copy of a service's entries in the service registry, kept current by a watch. While the store is unavailable,
@@ -14,6 +18,7 @@ export class InstanceWatcher {
   readonly #service: string
   #loaded = withResolvers<void>()
   #all: ReadonlyMap<string, Instance> = new Map()
+  #lastListedMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext, service: string) {
     this.#context = context
@@ -28,6 +33,14 @@ export class InstanceWatcher {
 
   get all(): ReadonlyMap<string, Instance> {
     return this.#all
+  }
+
+  /** Waits briefly if the registry has just become empty, as it does when an outage of the store expires all leases. */
+  async awaitReturn(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { runtime } = this.#context
+    const untilMs = Math.min(this.#lastListedMs + RETURN_MS, deadlineMs) - RETURN_POLL_MS
+    while (this.#all.size === 0 && runtime.clock.monotonicMs() < untilMs && !signal?.aborted)
+      await pause(runtime, RETURN_POLL_MS, signal)
   }
 
   async #follow(): Promise<void> {
@@ -55,7 +68,7 @@ export class InstanceWatcher {
   }
 
   async #watch(task: BackgroundTask): Promise<void> {
-    const { store } = this.#context
+    const { store, runtime } = this.#context
     const range = instancesRange(this.#service)
     const found = new Map<string, Instance>()
     const put = (key: Uint8Array, value: Uint8Array): void => {
@@ -68,6 +81,7 @@ export class InstanceWatcher {
     }
     const from = await store.cursor()
     for await (const { key, value } of store.range(range)) put(key, value)
+    if (this.#all.size > 0) this.#lastListedMs = runtime.clock.monotonicMs()
     this.#all = found
     this.#loaded.resolve()
     // Replace `loaded` with a resolved promise, because the old one may have been rejected earlier, for example before
@@ -76,6 +90,7 @@ export class InstanceWatcher {
     this.#loaded.resolve()
     task.succeeded()
     for await (const change of store.watch(range, { from })) {
+      this.#lastListedMs = runtime.clock.monotonicMs()
       if (change.kind === 'put') put(change.key, change.value)
       else found.delete(instanceIdOf(change.key))
     }

@@ -1,6 +1,7 @@
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { scopedKey } from '../core/key-scope.ts'
+import { type DeriveKey, requestContent } from './derived-keys.ts'
 import { headers } from './headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from './idempotency-key.ts'
 import { describedUrl } from './service-rows.ts'
@@ -24,19 +25,22 @@ export interface OutgoingRequest {
   readonly method: string
   readonly path: string
   readonly init: RequestInit
-  readonly idempotencyKey: string | undefined
+  /** Whether the request may be sent again even if an earlier attempt was processed. */
+  readonly isSafeToResend: boolean
   /** Whether the body can be sent twice. */
   readonly isRepeatable: boolean
 }
 
 const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'])
+/** Generators that were given as a body. `fetch` refuses a used stream, but would send a used generator as empty. */
+const usedGenerators = new WeakSet<object>()
 
-/** Normalizes the arguments of `fetch`. `derivedKey` derives an idempotency key from the enclosing call. */
+/** Normalizes the arguments of `fetch`. `deriveKey` derives an idempotency key from the enclosing call. */
 export async function readRequest(
   service: string,
   input: string | URL | Request,
   options: ServiceRequest,
-  derivedKey: () => string | undefined,
+  deriveKey: DeriveKey | undefined,
 ): Promise<OutgoingRequest> {
   const { timeoutMs: _, idempotencyKey, ...init } = options
   const isRequest = input instanceof Request
@@ -46,36 +50,50 @@ export async function readRequest(
   if (authorization !== undefined && !sentHeaders.has('authorization'))
     sentHeaders.set('authorization', authorization)
   const body =
-    copyBody(init.body) ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
+    copyBody(init.body) ??
+    (isRequest && input.body !== null ? new Uint8Array(await input.arrayBuffer()) : undefined)
+  if (isStream(body) && 'next' in body) {
+    if (usedGenerators.has(body))
+      refuseArgument('body is a generator that was already used', 'create a new one for each call')
+    usedGenerators.add(body)
+  }
   const signal = init.signal ?? (isRequest ? input.signal : undefined)
-  const key =
-    scopedKey('service', idempotencyKey) ??
-    sentHeaders.get(headers.idempotencyKey) ??
-    (IDEMPOTENT_METHODS.has(method) ? undefined : derivedKey())
+  const key = scopedKey('service', idempotencyKey) ?? sentHeaders.get(headers.idempotencyKey) ?? undefined
   if (key !== undefined) {
     if (!isIdempotencyKey(key)) {
       refuseArgument(`idempotencyKey is ${described(key)}`, idempotencyKeyAdvice)
     }
     sentHeaders.set(headers.idempotencyKey, key)
   }
+  const isIdempotent = IDEMPOTENT_METHODS.has(method) || key !== undefined
+  // A derived key is no permission to resend: only the caller knows whether the service honours keys.
+  if (!isIdempotent && deriveKey !== undefined) {
+    const content = await requestContent(`${service} ${method} ${path}`, sentHeaders, body)
+    sentHeaders.set(headers.idempotencyKey, deriveKey(content))
+  }
   return {
     method,
     path,
     init: {
+      ...(isRequest && settingsOf(input)),
       ...init,
       method,
       headers: sentHeaders,
       ...(body !== undefined && body !== null && { body }),
       ...(signal && { signal }),
     },
-    idempotencyKey: key,
-    isRepeatable: !(body instanceof ReadableStream),
+    isSafeToResend: isIdempotent && !isStream(body),
+    isRepeatable: !isStream(body),
   }
 }
 
-/** Whether the request may be sent again even if an earlier attempt was processed. */
-export const isSafeToResend = ({ method, idempotencyKey }: OutgoingRequest): boolean =>
-  IDEMPOTENT_METHODS.has(method) || idempotencyKey !== undefined
+/** Whether a body can be read only once: a web stream, a Node.js stream or another async iterable. */
+export const isStream = (body: unknown): body is AsyncIterable<Uint8Array> =>
+  Symbol.asyncIterator in Object(body)
+
+function settingsOf({ cache, integrity, redirect, referrer, referrerPolicy }: Request): object {
+  return { cache, integrity, redirect, referrer, referrerPolicy }
+}
 
 /**
  * Copies a mutable body. The request is sent after an `await` and again on each retry, and the caller may reuse the
@@ -83,7 +101,7 @@ export const isSafeToResend = ({ method, idempotencyKey }: OutgoingRequest): boo
  */
 function copyBody(body: RequestInit['body']): RequestInit['body'] {
   if (body instanceof URLSearchParams) return new URLSearchParams(body)
-  if (body instanceof ArrayBuffer) return body.slice(0)
+  if (body instanceof ArrayBuffer) return new Uint8Array(body.slice(0))
   if (ArrayBuffer.isView(body)) return new Uint8Array(body.buffer, body.byteOffset, body.byteLength).slice()
   if (!(body instanceof FormData)) return body
   const form = new FormData()

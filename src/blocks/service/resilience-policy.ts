@@ -11,11 +11,12 @@ import { callHook, reportTrouble } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
-import { Breaker, type BreakerOptions, type BreakerState } from './policy/breaker.ts'
+import { dataContent, keysOfAttempts } from './derived-keys.ts'
+import { Breaker, type BreakerOptions, type BreakerState, type CallOutcome } from './policy/breaker.ts'
 import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
-import { withDeadline } from './with-deadline.ts'
+import { noTimeLeft, withDeadline } from './with-deadline.ts'
 
 export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   /** The name used in messages. Defaults to the name of the function. */
@@ -93,6 +94,11 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
   readonly #bulkhead: Bulkhead
   readonly #budget = new RetryBudget()
   readonly #report: ((state: BreakerState) => void) | undefined
+  /** The number of functions that have timed out, and still hold their concurrency slots. */
+  #overrunning = 0
+  #lastSuccessMs = Number.NEGATIVE_INFINITY
+  /** Whether a call has had its whole time without returning, and no call has succeeded since it started. */
+  #isHanging = false
 
   constructor(runtime: BlockRuntime, run: Run<Arguments, Result>, options: GuardOptions) {
     checkOptions(runtime, run, options)
@@ -117,58 +123,104 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
   /** Never rejects: errors are returned in the outcome. */
   async call(args: Arguments): Promise<PolicyOutcome<Result>> {
     const { clock } = this.#runtime
+    const nowMs = clock.monotonicMs()
+    if (!this.#breaker.wouldAdmit(nowMs)) return { error: this.#breakerOpenError(), kind: 'refused' }
     const outer = currentContext()
-    const untilMs = Math.min(
-      clock.monotonicMs() + this.#timeoutMs,
-      outer?.deadlineMs ?? Number.POSITIVE_INFINITY,
+    const deadlineMs = nowMs + this.#timeoutMs
+    const idempotencyKey = outer?.deriveKey?.(
+      dataContent([this.#options.name || this.#run.name || String(this.#run), args]),
     )
-    const context = new CallContext(clock, {
-      deadlineMs: untilMs,
-      idempotencyKey: outer?.nextKey(),
-      isRetried: this.#attempts > 1 || outer?.isRetried === true,
-    })
-    const attempts = outer?.isRetried === true ? 1 : this.#attempts
+    const attemptKeys = outer?.deriveKey && keysOfAttempts(outer.deriveKey)
+    let hasReturned = false
+    const hasEnded = (): boolean => hasReturned
+    const call = new CallContext(clock, { deadlineMs, isRetried: false, outer, hasEnded })
+    const attempts = call.isRetried ? 1 : this.#attempts
     if (!this.#bulkhead.enter()) {
       try {
-        await this.#withDeadline(context, this.#bulkhead.wait(context.signal))
+        // A trial needs its whole time. Queued trials would all be cut short, and the breaker would never close.
+        if (this.#breaker.state !== 'closed') throw this.#breakerOpenError()
+        await call.queue(
+          withDeadline(
+            this.#runtime,
+            call,
+            `${this.#name} did not get a concurrency slot`,
+            this.#bulkhead.wait(call.signal),
+            'failed',
+          ),
+        )
       } catch (error) {
+        if (this.#overrunning > 0 && error instanceof DureError)
+          error.message += `; ${this.#overrunning} calls have timed out and not returned: pass currentCall().signal to what they await`
         return { error, kind: 'refused' }
       }
     }
+    let running: Promise<Result> | undefined
+    const run = (): Result | Promise<Result> => {
+      const result = this.#run(...args)
+      // Subscribe only once, because a query builder runs its query on each call of `then`.
+      return isPromise(result) ? (running = Promise.resolve(result)) : result
+    }
+    const leave = (): void => {
+      hasReturned = true
+      this.#bulkhead.leave()
+    }
+    let context = call
     try {
+      if (call.leftMs === 0) return { error: noTimeLeft(this.#name), kind: 'refused' }
       this.#budget.countCall()
       for (let attempt = 1; ; attempt++) {
-        const outcome = await this.#attempt(context, args)
+        context = new CallContext(clock, {
+          deadlineMs,
+          idempotencyKey,
+          deriveKey: attemptKeys?.(),
+          isRetried: attempts > 1,
+          outer: call,
+          hasEnded,
+        })
+        const outcome = await this.#attempt(context, run)
         if (!('error' in outcome) || outcome.kind !== 'failure' || attempt >= attempts) return outcome
         const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
-        if (context.leftMs <= delayMs || !this.#budget.take(clock.monotonicMs())) return outcome
+        if (call.leftMs <= delayMs || !this.#budget.take(clock.monotonicMs())) return outcome
         await sleep(this.#runtime, delayMs)
       }
     } finally {
-      this.#bulkhead.leave()
+      if (context.isAborted) void this.#awaitOverrun(running).then(leave)
+      else leave()
     }
   }
 
-  async #attempt(context: CallContext, args: Arguments): Promise<PolicyOutcome<Result>> {
+  /** Waits for a function that has timed out. Its result is dropped, because the caller already has the timeout. */
+  async #awaitOverrun(running: Promise<Result> | undefined): Promise<void> {
+    this.#overrunning++
+    await Promise.allSettled([running])
+    this.#overrunning--
+  }
+
+  async #attempt(context: CallContext, run: Run<[], Result>): Promise<PolicyOutcome<Result>> {
     const { clock } = this.#runtime
     const before = this.#breaker.state
-    const permit = this.#breaker.enter(clock.monotonicMs())
+    const startMs = clock.monotonicMs()
+    const permit = this.#breaker.enter(startMs)
     if (permit === 0) return { error: this.#breakerOpenError(), kind: 'refused' }
     if (before !== this.#breaker.state) this.#reportBreakerState()
-    const startMs = clock.monotonicMs()
     let outcome: PolicyOutcome<Result>
     try {
-      const result = context.run(() => this.#run(...args))
+      const result = context.run(run)
       outcome = { value: isPromise(result) ? await this.#withDeadline(context, result) : result }
     } catch (error) {
-      const isFailure = context.isAbortedBy(error) || (this.#options.isFailure?.(error) ?? true)
+      const isFailure = context.isAborted || (this.#options.isFailure?.(error) ?? true)
       outcome = { error, kind: isFailure ? 'failure' : 'expected' }
     }
     const during = this.#breaker.state
-    const isFailure = 'error' in outcome && outcome.kind === 'failure'
     const nowMs = clock.monotonicMs()
-    this.#breaker.leave(permit, nowMs, isFailure ? 'failure' : 'success')
-    this.#bulkhead.record(nowMs, nowMs - startMs, isFailure)
+    let verdict: CallOutcome = 'error' in outcome && outcome.kind === 'failure' ? 'failure' : 'success'
+    if (verdict === 'success') {
+      this.#lastSuccessMs = nowMs
+      this.#isHanging = false
+    } else if (context.isCutShort && !this.#isHanging) verdict = 'aborted'
+    else if (context.isExpired && this.#lastSuccessMs <= startMs) this.#isHanging = true
+    this.#breaker.leave(permit, nowMs, verdict)
+    this.#bulkhead.record(nowMs, startMs, verdict)
     if (during !== this.#breaker.state) this.#reportBreakerState()
     return outcome
   }
@@ -218,6 +270,10 @@ function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions
   checkOptionNames<GuardOptions>({ runtime }, options, { call: 'guard', names: guardNames })
   checkOnTrouble(options.onTrouble)
   checkReportTo(options)
+  checkNumbers(options)
+}
+
+export function checkNumbers(options: GuardOptions): void {
   for (const [name, { min, advice }] of Object.entries(numericOptions)) {
     const value = options[name as keyof typeof numericOptions]
     if (name === 'concurrency' && value === 'adaptive') continue

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import {
   injectTraceHeaders,
   recordStatus,
@@ -13,21 +14,32 @@ import { headers } from './headers.ts'
 import type { InstanceWatcher } from './instance-watcher.ts'
 import type { LoadBalancer, SelectedInstance } from './load-balancer.ts'
 import { networkErrorMessage, wasNotSent } from './network-error.ts'
-import { Bulkhead } from './policy/bulkhead.ts'
+import type { CallOutcome } from './policy/breaker.ts'
+import type { Bulkhead } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
-import { isSafeToResend, type OutgoingRequest, readRequest, type ServiceRequest } from './request.ts'
+import { redirectOf } from './redirect.ts'
+import { type OutgoingRequest, readRequest, type ServiceRequest } from './request.ts'
 import { routeOf } from './route.ts'
-import { withDeadline } from './with-deadline.ts'
+import { noTimeLeft, withDeadline } from './with-deadline.ts'
 
 const TIMEOUT_MS = 5_000
 const ATTEMPTS = 3
 /** Statuses with which a service, or a proxy in front of it, reports that it is temporarily unavailable. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([502, 503, 504])
+const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD'])
 
 type AttemptResult =
   | { readonly response: Response; readonly isFinal: boolean }
   | { readonly error: unknown; readonly isFinal: boolean }
+
+interface Call {
+  readonly request: OutgoingRequest
+  readonly context: CallContext
+  readonly span: OptionalSpan
+  /** The ids of the instances that the request was sent to. */
+  readonly tried: Set<string>
+}
 
 /** Sends requests to the instances of one service, with load balancing, a deadline and retries where they are safe. */
 export class ServiceClient {
@@ -35,24 +47,24 @@ export class ServiceClient {
   readonly #service: string
   readonly #instances: InstanceWatcher
   readonly #balancer: LoadBalancer
-  readonly #bulkhead = new Bulkhead()
+  readonly #bulkhead: Bulkhead
   readonly #budget = new RetryBudget()
 
   constructor(
     context: BlockContext,
     service: string,
-    dependencies: { instances: InstanceWatcher; balancer: LoadBalancer },
+    dependencies: { instances: InstanceWatcher; balancer: LoadBalancer; bulkhead: Bulkhead },
   ) {
     this.#context = context
     this.#service = service
     this.#instances = dependencies.instances
     this.#balancer = dependencies.balancer
+    this.#bulkhead = dependencies.bulkhead
   }
 
   async fetch(input: string | URL | Request, options: ServiceRequest): Promise<Response> {
     const deadlineMs = this.#context.runtime.clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
-    const outer = currentContext()
-    const request = await readRequest(this.#service, input, options, () => outer?.nextKey())
+    const request = await readRequest(this.#service, input, options, currentContext()?.deriveKey)
     const method = request.init.method ?? 'GET'
     const descriptor = requestSpan('CLIENT', method, routeOf(method, request.path), {
       'peer.service': this.#service,
@@ -66,14 +78,10 @@ export class ServiceClient {
 
   async #fetch(request: OutgoingRequest, deadlineMs: number, span: OptionalSpan): Promise<Response> {
     const { runtime } = this.#context
-    const outer = currentContext()
-    const context = new CallContext(runtime.clock, {
-      deadlineMs: Math.min(deadlineMs, outer?.deadlineMs ?? Number.POSITIVE_INFINITY),
-      isRetried: outer?.isRetried === true,
-    })
-    await this.#admit(context, request.init.signal ?? undefined)
+    const context = new CallContext(runtime.clock, { deadlineMs, isRetried: false, outer: currentContext() })
+    await context.queue(this.#admit(context, request.init.signal ?? undefined))
     try {
-      return await this.#sendWithRetries(request, context, span)
+      return await this.#sendWithRetries({ request, context, span, tried: new Set() })
     } finally {
       this.#bulkhead.leave()
     }
@@ -84,6 +92,7 @@ export class ServiceClient {
     const { runtime } = this.#context
     const found = unlessAborted(this.#instances.loaded, signal)
     await withDeadline(runtime, context, `the instances of ${this.#service} were not loaded`, found, 'failed')
+    await unlessAborted(this.#instances.awaitReturn(context.deadlineMs, signal), signal)
     if (this.#bulkhead.enter()) return
     // When the caller aborts, remove the call from the bulkhead's queue synchronously, so that it cannot still be
     // admitted.
@@ -103,102 +112,123 @@ export class ServiceClient {
     }
   }
 
-  async #sendWithRetries(
-    request: OutgoingRequest,
-    context: CallContext,
-    span: OptionalSpan,
-  ): Promise<Response> {
+  async #sendWithRetries(call: Call): Promise<Response> {
+    const { request, context, span, tried } = call
     const { runtime } = this.#context
-    const attempts = context.isRetried || !request.isRepeatable ? 1 : ATTEMPTS
-    const tried = new Set<string>()
     this.#budget.countCall()
     let isUnknown = false
     // If the last instance is deregistered between attempts, the previous error is more useful than "no instance".
     let lastError: unknown
-    for (let attempt = 1; ; attempt++) {
-      if (attempt > 1) span?.setAttribute('http.request.resend_count', attempt - 1)
+    for (let attempt = 1, resends = 0; ; resends++) {
+      if (resends > 0) span?.setAttribute('http.request.resend_count', resends)
       const selected = this.#balancer.choose(this.#instances.all, request, tried)
+      const isNewInstance = selected !== undefined && !tried.has(selected.instance.id)
       const result: AttemptResult =
         selected === undefined
           ? { error: lastError ?? this.#noInstanceError(), isFinal: false }
-          : await this.#send(request, context, {
-              selected,
-              span,
-              attemptsLeft: attempts - attempt,
-              isRetried: attempts > 1,
-            })
-      if (selected !== undefined) tried.add(selected.instance.id)
+          : await this.#sendHedged(call, selected)
+      if ('error' in result) lastError = result.error
+      isUnknown ||= mayHaveHadEffect(result)
+      const isUnsent = 'error' in result && !mayHaveHadEffect(result)
+      const canFailOver = 'error' in result && isNewInstance && this.#hasUntried(call)
+      // A request that never left has caused no load, so its failover needs no backoff and no retry budget.
+      if (isUnsent && canFailOver && !result.isFinal) continue
+      const isLeftToCaller = context.isRetried && !isUnsent && !canFailOver
       const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
-      const isLast = result.isFinal || attempt >= attempts || context.leftMs <= delayMs
+      const isLast = result.isFinal || isLeftToCaller || attempt++ >= ATTEMPTS || context.leftMs <= delayMs
       if (isLast || !this.#budget.take(runtime.clock.monotonicMs())) {
         if ('response' in result) return result.response
         throw isUnknown ? withUnknownOutcome(result.error) : result.error
       }
-      if ('error' in result) lastError = result.error
-      isUnknown ||= mayHaveHadEffect(result)
-      // Discard the response body before retrying, because an unread body keeps its connection busy. An error here only
-      // means that the connection is already closed.
-      if ('response' in result) void result.response.body?.cancel().catch(() => undefined)
+      if ('response' in result) discard(result.response)
       await sleep(runtime, delayMs, request.init.signal ?? undefined)
     }
   }
 
-  async #send(
-    request: OutgoingRequest,
-    context: CallContext,
-    {
-      selected,
-      span,
-      attemptsLeft,
-      isRetried,
-    }: {
-      readonly selected: SelectedInstance
-      readonly span: OptionalSpan
-      readonly attemptsLeft: number
-      readonly isRetried: boolean
-    },
-  ): Promise<AttemptResult> {
-    const isRetrySafe = isSafeToResend(request)
-    // If the request can be retried, this attempt gets only half of the remaining time. Should the instance hang, the
-    // other half is left for a retry on another instance.
-    const timeoutMs = isRetrySafe && attemptsLeft > 0 ? context.leftMs / 2 : context.leftMs
-    const sentHeaders = new Headers(request.init.headers)
-    sentHeaders.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))
-    sentHeaders.set(headers.service, this.#service)
-    if (context.isRetried || isRetried) sentHeaders.set(headers.retried, '1')
-    injectTraceHeaders(span, sentHeaders)
+  #hasUntried({ tried }: Call): boolean {
+    return [...this.#instances.all.keys()].some((id) => !tried.has(id))
+  }
+
+  /**
+   * If a read has no response after half of its time, also sends it to another instance. The first attempt continues,
+   * because a slow instance cannot be told from one that hangs.
+   */
+  async #sendHedged(call: Call, selected: SelectedInstance): Promise<AttemptResult> {
+    const { runtime } = this.#context
+    const first = this.#send(call, selected)
+    if (!READ_METHODS.has(call.request.method)) return first
+    const winner = withResolvers<AttemptResult>()
+    const attempts = [first]
+    const offer = async (result: AttemptResult): Promise<void> => {
+      if ('error' in result || result.response.status >= 500) await Promise.all(attempts)
+      winner.resolve(result)
+      if ((await winner.promise) !== result && 'response' in result) discard(result.response)
+    }
+    const timer = runtime.timer(call.context.leftMs / 2, () => {
+      if (!this.#hasUntried(call) || !this.#budget.take(runtime.clock.monotonicMs())) return
+      const second = this.#send(call, this.#balancer.choose(this.#instances.all, call.request, call.tried)!)
+      attempts.push(second)
+      second.then(offer).catch(winner.reject)
+    })
+    first.then(offer).catch(winner.reject)
+    return winner.promise.finally(() => timer.cancel())
+  }
+
+  async #send({ request, context, span, tried }: Call, selected: SelectedInstance): Promise<AttemptResult> {
+    const timeoutMs = Math.ceil(context.leftMs)
+    if (timeoutMs === 0) {
+      selected.end('aborted')
+      return { error: noTimeLeft(this.#service), isFinal: true }
+    }
+    tried.add(selected.instance.id)
+    const init = { ...request.init, headers: new Headers(request.init.headers) }
+    init.headers.set(headers.timeoutMs, String(timeoutMs))
+    init.headers.set(headers.service, this.#service)
+    if (context.isRetried || request.isSafeToResend) init.headers.set(headers.retried, '1')
+    injectTraceHeaders(span, init.headers)
     const url = selected.instance.url.replace(/\/$/, '') + request.path
+    const send = (to: string, sent: RequestInit): Promise<Response> =>
+      suppressInstrumentation(span, () => this.#transport(to, sent, context.leftMs))
+    // If `fetch` followed the redirect of a write, a refusal by its target would look as if the write had never left.
+    const followsRedirect = !READ_METHODS.has(request.method) && (init.redirect ?? 'follow') === 'follow'
+    const { clock } = this.#context.runtime
+    const startMs = clock.monotonicMs()
+    const end = (outcome: CallOutcome): void => {
+      selected.end(outcome)
+      this.#bulkhead.record(clock.monotonicMs(), startMs, outcome)
+    }
+    let response: Response | undefined
     try {
-      const response = await suppressInstrumentation(span, () =>
-        this.#transport(url, { ...request.init, headers: sentHeaders }, timeoutMs),
-      )
-      selected.end(response.status >= 500 ? 'failure' : 'success')
-      return { response, isFinal: !(RETRYABLE_STATUSES.has(response.status) && isRetrySafe) }
-    } catch (cause) {
-      if (request.init.signal?.aborted) {
-        selected.end('aborted')
-        return { error: request.init.signal.reason, isFinal: true }
+      response = await send(url, followsRedirect ? { ...init, redirect: 'manual' } : init)
+      const redirect = followsRedirect ? redirectOf(url, init, response) : undefined
+      if (redirect !== undefined) {
+        discard(response)
+        response = Object.defineProperty(await send(...redirect), 'redirected', { value: true })
       }
-      selected.end('failure')
-      return this.#failed(cause, { url: selected.instance.url, isRetrySafe })
+      end(response.status >= 500 ? 'failure' : 'success')
+      return { response, isFinal: !(RETRYABLE_STATUSES.has(response.status) && request.isSafeToResend) }
+    } catch (cause) {
+      end(init.signal?.aborted || context.isCutShort ? 'aborted' : 'failure')
+      if (init.signal?.aborted) return { error: init.signal.reason, isFinal: true }
+      const isUnsent = response === undefined && wasNotSent(cause)
+      const error = this.#networkError(cause, selected.instance.url, isUnsent)
+      return {
+        error,
+        isFinal: context.isExpired || !(isUnsent ? request.isRepeatable : request.isSafeToResend),
+      }
     }
   }
 
-  #failed(
-    cause: unknown,
-    { url, isRetrySafe }: { readonly url: string; readonly isRetrySafe: boolean },
-  ): AttemptResult {
-    const isUnsent = wasNotSent(cause)
+  #networkError(cause: unknown, url: string, isUnsent: boolean): DureError {
     const isTimeout = cause instanceof Error && cause.name === 'TimeoutError'
     const message = isTimeout
       ? `${this.#service} at ${url} did not respond in time`
       : `${this.#service} at ${url} cannot be reached: ${networkErrorMessage(cause)}`
-    const error = new DureError(isTimeout ? 'timeout' : 'unavailable', message, {
+    return new DureError(isTimeout ? 'timeout' : 'unavailable', message, {
       outcome: isUnsent ? 'failed' : 'unknown',
       retryable: true,
       cause,
     })
-    return { error, isFinal: !(isUnsent || isRetrySafe) }
   }
 
   #transport(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
@@ -212,6 +242,9 @@ export class ServiceClient {
     return new DureError('unavailable', message, { retryable: true })
   }
 }
+
+/** An unread body keeps its connection busy. An error here only means that the connection is already closed. */
+const discard = (response: Response): void => void response.body?.cancel().catch(() => undefined)
 
 /** A 503 means that the request was not processed. A 502 or 504 from a proxy gives no such guarantee. */
 const mayHaveHadEffect = (result: AttemptResult): boolean =>

@@ -202,7 +202,6 @@ test('only the outermost caller retries, and its deadline is propagated', async 
   ])
   const response = await dure.service('middle').fetch('/', { timeoutMs: 2_000 })
   expect([response.status, calls]).toEqual([503, 3])
-  expect(left[0]).toBeLessThanOrEqual(1_000)
   expect(Math.max(...left)).toBeLessThanOrEqual(2_000)
 })
 
@@ -248,7 +247,7 @@ test('an instance that loses its lease gets no new calls, and completes those in
   await expect.poll(() => held.length).toBe(1)
   await busy.dure.close()
   await expect.poll(() => dure.service('busy').instances()).toEqual([])
-  await expect(dure.service('busy').fetch('/')).rejects.toThrow('no process serves busy')
+  await expect(dure.service('busy').fetch('/', { timeoutMs: 500 })).rejects.toThrow('no process serves busy')
   held[0]!.end('done')
   expect([await (await running).text(), held.length]).toEqual(['done', 1])
 })

@@ -13,8 +13,10 @@ import { breakerReporter } from './breaker-rows.ts'
 import { InstanceWatcher } from './instance-watcher.ts'
 import { LoadBalancer } from './load-balancer.ts'
 import { AnomalyDetector } from './policy/anomaly-detector.ts'
+import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
 import { Registration } from './registration.ts'
 import type { ServiceRequest } from './request.ts'
+import { checkNumbers } from './resilience-policy.ts'
 import { ServiceClient } from './service-client.ts'
 import { describedUrl, type Instance, instancesRange, readInstance } from './service-rows.ts'
 
@@ -26,7 +28,7 @@ export interface RegisterOptions {
   readonly url: string
 }
 
-export interface ServiceOptions {
+export interface ServiceOptions extends BulkheadOptions {
   /**
    * Called when the calls of this process deviate from their baseline: the rate is much higher or lower, latency is
    * higher, or more calls fail. Pass `webhook(url)` to alert an administrator.
@@ -34,7 +36,7 @@ export interface ServiceOptions {
   readonly onTrouble?: OnTrouble
 }
 
-const serviceNames: Names<ServiceOptions> = { onTrouble: true }
+const serviceNames: Names<ServiceOptions> = { concurrency: true, waiting: true, onTrouble: true }
 const registerNames: Names<RegisterOptions> = {
   url: 'pass the URL of this process, for example "http://127.0.0.1:3000"',
 }
@@ -50,7 +52,7 @@ const registerNames: Names<RegisterOptions> = {
  *
  * Guarantee: a caller stops calling an instance that it cannot reach, and an instance that has crashed or is
  * partitioned from the store leaves the service registry after 10 seconds. A request that may have taken effect is
- * retried only if its method is idempotent or it has an idempotency key.
+ * retried only if its method is idempotent or its caller gave it an idempotency key.
  */
 export class Service {
   readonly name: string
@@ -58,12 +60,15 @@ export class Service {
   readonly #session: ClaimSession
   readonly #onTrouble: OnTrouble | undefined
   readonly #anomalies = new AnomalyDetector()
+  readonly #bulkhead: Bulkhead
   #client: ServiceClient | undefined
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: ServiceOptions = {}) {
     checkResourceName('service', name)
     checkOptionNames(context, options, { call: 'dure.service', names: serviceNames })
     checkOnTrouble(options.onTrouble)
+    checkNumbers(options)
+    this.#bulkhead = new Bulkhead(options)
     this.#onTrouble = options.onTrouble
     this.name = name
     this.#context = context
@@ -91,8 +96,8 @@ export class Service {
    * Like the standard `fetch`, with a path instead of a URL. It is bound, so it can be passed to a client:
    * `hc<Payments>('/', { fetch: payments.fetch })`.
    *
-   * Errors: `unavailable` if no instance is registered or reachable, `timeout`, and `overloaded` if 100 calls are in
-   * flight and 100 more are queued. Their `outcome` says whether the request may have taken effect. An HTTP error
+   * Errors: `unavailable` if no instance is registered or reachable, `timeout`, and `overloaded` beyond `concurrency`
+   * and `waiting`. Their `outcome` says whether the request may have taken effect. An HTTP error
    * status is returned as a response, not thrown.
    */
   readonly fetch = async (input: string | URL | Request, init: ServiceRequest = {}): Promise<Response> => {
@@ -104,6 +109,7 @@ export class Service {
   #createClient(): ServiceClient {
     const report = breakerReporter(this.#context, `service ${this.name}`)
     return new ServiceClient(this.#context, this.name, {
+      bulkhead: this.#bulkhead,
       instances: new InstanceWatcher(this.#context, this.name),
       balancer: new LoadBalancer(this.#context.runtime, (instance, route, state) => {
         const by = this.#context.runtime.name ?? ''

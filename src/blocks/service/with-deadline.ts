@@ -31,3 +31,8 @@ export function withDeadline<Value>(
     )
   })
 }
+
+export const noTimeLeft = (name: string): DureError =>
+  new DureError('timeout', `${name} was not called, because the caller's deadline had already passed`, {
+    retryable: true,
+  })

@@ -1,4 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { detached } from '../../foundation/detached.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -36,7 +37,7 @@ export function startSweeps(context: BlockContext, onClose: () => void): void {
   const closed = new AbortController()
   closed.signal.addEventListener('abort', onClose)
   closable(context, 'topics', { stop: async () => closed.abort(), release: () => {} })
-  void sweepUntil(context, closed.signal)
+  void detached(() => sweepUntil(context, closed.signal))
 }
 
 async function sweepUntil(context: BlockContext, signal: AbortSignal): Promise<void> {

@@ -1,4 +1,5 @@
 import { described } from '../../foundation/described.ts'
+import { detached } from '../../foundation/detached.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Timer } from '../../runtime/runtime.ts'
@@ -101,7 +102,7 @@ export class Retention {
     }
     this.#states.set(this.#name, state)
     state.usedAtMs = clock.wallMs()
-    if (clock.monotonicMs() >= state.nextAtMs) void this.#run(state)
+    if (clock.monotonicMs() >= state.nextAtMs) void detached(() => this.#run(state))
   }
 
   /** Like `trimIfDue`, and also stores `keepMs`, in case this process exits before its event has expired. */

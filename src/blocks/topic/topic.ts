@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
@@ -238,14 +239,27 @@ export class Topic<Data> {
     })
     this.#checkRetention()
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
-    return new GroupMember(this.#context, {
-      ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
-      timeoutMs,
-      graceMs,
-      backoffMs,
-      onPoll: () => this.#applyRetention(),
-      stablePollMsMax: this.#retention?.checkIntervalMs,
-    })
+    return detached(
+      () =>
+        new GroupMember(this.#context, {
+          ...{
+            topic: this.name,
+            group,
+            decode,
+            handler,
+            onError,
+            onTrouble,
+            attempts,
+            outageMs,
+            concurrency,
+          },
+          timeoutMs,
+          graceMs,
+          backoffMs,
+          onPoll: () => this.#applyRetention(),
+          stablePollMsMax: this.#retention?.checkIntervalMs,
+        }),
+    )
   }
 
   /**

@@ -1,5 +1,5 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { performance } from 'node:perf_hooks'
+import { inheritedStorage } from '../../foundation/detached.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
 
 /** A handler of the application, or the `run` of a crash test, that has not returned yet. */
@@ -22,7 +22,7 @@ interface Activity {
 /** What application code can wait for between two writes: `dure.sleep`, or a read from the store. */
 export type WaitKind = 'sleep' | 'read'
 
-const current = new AsyncLocalStorage<Activity>()
+const current = inheritedStorage<Activity>()
 
 /**
  * Tracks whether application code may be waiting for real I/O, so that virtual time does not run ahead of it. Code that

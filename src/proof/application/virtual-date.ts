@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { inheritedStorage } from '../../foundation/detached.ts'
 
 interface Clock {
   readonly nowMs: number
@@ -8,7 +8,7 @@ interface Clock {
  * The virtual clock of the handler that is currently running. It is async-local because concurrent tests have separate
  * clocks.
  */
-const current = new AsyncLocalStorage<Clock>()
+const current = inheritedStorage<Clock>()
 /** The virtual clocks of all running tests. Code that runs outside any handler uses the most recently added clock. */
 const clocks: Clock[] = []
 let installed: { readonly replaced: DateConstructor; readonly virtual: DateConstructor } | undefined

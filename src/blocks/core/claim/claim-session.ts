@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events'
+import { detached } from '../../../foundation/detached.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
@@ -54,7 +55,7 @@ export class ClaimSession {
     const previous = this.#session
     const found = await this.#settled()
     if (found !== undefined && !found.lease.signal.aborted) return found
-    if (this.#session === previous && !this.#isClosed) this.#session = this.#start()
+    if (this.#session === previous && !this.#isClosed) this.#session = detached(() => this.#start())
     return this.#session!
   }
 

@@ -1,4 +1,5 @@
 import { text } from '../../../foundation/bytes.ts'
+import { detached } from '../../../foundation/detached.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
@@ -64,7 +65,7 @@ export class SharedWatch {
       controller: new AbortController(),
       listeners: new Map(),
     }
-    void this.#run(active)
+    void detached(() => this.#run(active))
     return active
   }
 

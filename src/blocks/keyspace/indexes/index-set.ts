@@ -1,3 +1,4 @@
+import { detached } from '../../../foundation/detached.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
@@ -121,7 +122,7 @@ export class IndexSet {
     const builds = runningBuilds.get(context.store) ?? new Map<string, Promise<void>>()
     runningBuilds.set(context.store, builds)
     const id = [name, ...[...declared.values()].map((index) => `${index.name}:${index.version}`)].join(' ')
-    const build = builds.get(id) ?? this.#runBuild().finally(() => builds.delete(id))
+    const build = builds.get(id) ?? detached(() => this.#runBuild()).finally(() => builds.delete(id))
     builds.set(id, build)
     return build
   }

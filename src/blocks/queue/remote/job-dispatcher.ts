@@ -1,3 +1,4 @@
+import { detached } from '../../../foundation/detached.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
@@ -72,7 +73,9 @@ export function dispatcherOf(context: BlockContext, queue: string, perSecond?: n
   if (found !== undefined) return found
   const idle = [...running.values()].filter((each) => each.isIdle)
   if (idle.length >= IDLE_DISPATCHERS_MAX) void idle[0]!.close()
-  const started = new JobDispatcher(context, { queue, perSecond, onStop: () => running.delete(name) })
+  const started = detached(
+    () => new JobDispatcher(context, { queue, perSecond, onStop: () => running.delete(name) }),
+  )
   running.set(name, started)
   return started
 }

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import express from 'express'
@@ -5,6 +6,7 @@ import { fastify } from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
+import { guard } from '../../../app/guard.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { idempotent as forExpress } from '../../../integrations/express.ts'
 import { idempotent as forFastify } from '../../../integrations/fastify.ts'
@@ -17,6 +19,9 @@ import { currentCall } from '../call-context.ts'
 const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 afterAll(() => dure.close())
+
+/** Returns the time that a call gets from work that the latest handler has left behind. */
+let laterCall: () => Promise<number>
 
 /** The application that runs on each framework. It responds with the number of times it has run. */
 class Counted {
@@ -31,6 +36,7 @@ class Counted {
 
   respond({ status }: { readonly status?: number }): { readonly status: number; readonly body: object } {
     const { idempotencyKey, leftMs } = currentCall()!
+    laterCall = AsyncResource.bind(guard(() => currentCall()!.leftMs, { timeoutMs: 3_600_000 }))
     return { status: status ?? 201, body: { run: ++this.#runs, idempotencyKey, isTimed: leftMs <= 60_000 } }
   }
 }
@@ -125,6 +131,16 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect([status, first.idempotencyKey?.length]).toEqual([201, 64])
     expect(await send('Bearer of-alice')).toEqual([201, first])
     expect(await send('Bearer of-bob')).toEqual([422, expect.not.objectContaining({ run: 1 })])
+    await app.close()
+  })
+  test.each([undefined, 'ends'])('ends the deadline with the response (key: %s)', async (key) => {
+    const app = await frameworks[name]!()
+    const headers = {
+      'content-type': 'application/json',
+      ...(key !== undefined && { 'idempotency-key': name + key }),
+    }
+    await (await app.send('/ends', { method: 'POST', body: '{}', headers })).text()
+    expect(await laterCall()).toBeGreaterThan(60_000)
     await app.close()
   })
   test.each([undefined, 'waits'])(

@@ -5,6 +5,7 @@ import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { logOf } from '../../core/monitor.ts'
 import { CallContext } from '../call-context.ts'
+import { keysOfRequest } from '../derived-keys.ts'
 import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
@@ -71,6 +72,8 @@ export interface Responder {
    * to cancel the deadline timer.
    */
   status(): number | Promise<number>
+  /** Whether the handler has ended its response. */
+  hasEnded(): boolean
   /**
    * Runs the route's handlers, and finishes when their response is complete. If `shouldStore` is set, the response must
    * be held back instead of sent, so that it can be stored first.
@@ -180,11 +183,19 @@ export class IncomingRequests {
    * Runs `run` in a call context with the deadline from the request's headers. It is for middleware that runs before
    * the request's idempotency key is claimed.
    */
-  withDeadline(request: RequestHead, run: () => void, sent: () => Promise<unknown>): void {
+  withDeadline(
+    request: RequestHead,
+    run: () => void,
+    { status, hasEnded }: Pick<Responder, 'status' | 'hasEnded'>,
+  ): void {
     const { runtime } = this.#context
     const isRetried = request.header(headers.retried) !== undefined
-    const call = new CallContext(runtime.clock, { deadlineMs: deadlineOf(runtime, request), isRetried })
-    abortAtDeadline(runtime, call, sent)()
+    const call = new CallContext(runtime.clock, {
+      deadlineMs: deadlineOf(runtime, request),
+      isRetried,
+      hasEnded,
+    })
+    abortAtDeadline(runtime, call, async () => status())()
     call.run(run)
   }
 
@@ -275,7 +286,9 @@ export class IncomingRequests {
   ): Promise<void> {
     const shouldStore = collect !== undefined
     const isRetried = request.header(headers.retried) !== undefined
-    const call = new CallContext(this.#context.runtime.clock, { ...options, isRetried })
+    const { hasEnded } = responder
+    const deriveKey = options.idempotencyKey === undefined ? undefined : keysOfRequest(options.idempotencyKey)
+    const call = new CallContext(this.#context.runtime.clock, { ...options, isRetried, deriveKey, hasEnded })
     const { method, path } = request
     const form = requestSpan('SERVER', method, routeOf(method, path))
     return inServerSpan(

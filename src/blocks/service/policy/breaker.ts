@@ -74,9 +74,9 @@ export class Breaker {
   enter(nowMs: number): number {
     if (this.#state === 'closed') return this.#period
     if (!this.wouldAdmit(nowMs)) return 0
-    // Start a new round of trial calls. A half-open breaker that has used up its trials also gets a new round, because
-    // trial calls that never finish would otherwise keep it half-open forever.
-    if (this.#state === 'open' || this.#trialsStarted >= TRIALS) this.#transitionTo('half-open')
+    if (this.#state === 'open') this.#transitionTo('half-open')
+    // Admit more trials, because those in flight may never finish. They still count if they do.
+    else if (this.#trialsStarted >= TRIALS) this.#trialsStarted = 0
     this.#trialsStarted++
     this.#lastTrialMs = nowMs
     return this.#period
@@ -97,7 +97,7 @@ export class Breaker {
   #endTrial(nowMs: number, outcome: CallOutcome): void {
     if (outcome === 'failure') return this.#open(nowMs)
     if (outcome === 'aborted') {
-      this.#trialsStarted--
+      this.#trialsStarted = Math.max(0, this.#trialsStarted - 1)
       return
     }
     if (++this.#trialsSucceeded < TRIALS) return

@@ -1,6 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { Queue } from '../../../foundation/queue.ts'
 import { AdaptiveLimit } from './adaptive-limit.ts'
+import type { CallOutcome } from './breaker.ts'
 
 export interface BulkheadOptions {
   /**
@@ -34,9 +35,12 @@ export class Bulkhead {
   }
 
   /** Passes the latency and the outcome of a call to the adaptive limit, if there is one. */
-  record(nowMs: number, latencyMs: number, isFailure: boolean): void {
-    if (this.#limit instanceof AdaptiveLimit)
-      this.#limit.record(nowMs, latencyMs, { inFlight: this.#inFlight, isFailure })
+  record(nowMs: number, startMs: number, outcome: CallOutcome): void {
+    if (this.#limit instanceof AdaptiveLimit && outcome !== 'aborted')
+      this.#limit.record(nowMs, nowMs - startMs, {
+        inFlight: this.#inFlight,
+        isFailure: outcome === 'failure',
+      })
   }
 
   /** Takes a concurrency slot if one is free, and returns whether it did. */
@@ -49,7 +53,7 @@ export class Bulkhead {
   /** Resolves when a slot has been granted. Rejects with `signal.reason`, or with `overloaded` if the queue is full. */
   wait(signal: AbortSignal): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
-      const message = `${this.#inFlight} calls are in flight and ${this.#waiting} are queued: call less often, or raise the concurrency limit`
+      const message = `${this.#inFlight} calls are in flight and ${this.#waiting} are queued: call less often, or raise the option concurrency or waiting`
       return Promise.reject(new DureError('overloaded', message, { retryable: true }))
     }
     return new Promise((resolve, reject) => {

@@ -1,3 +1,4 @@
+import { detached } from '../../../foundation/detached.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { checkResourceName } from '../../../foundation/resource-name.ts'
 import { checkTopicName } from '../../../ports/event-log/limits.ts'
@@ -37,7 +38,7 @@ export class RemoteConsumers {
         const message = `cannot poll the ${rows.where}: this server already serves ${MEMBERS_MAX} consumer groups. Retry later, or use another server`
         throw new DureError('overloaded', message, { retryable: true })
       }
-      member = new RemoteMember(this.#context, rows, options, () => this.#members.delete(id))
+      member = detached(() => new RemoteMember(this.#context, rows, options, () => this.#members.delete(id)))
       this.#members.set(id, member)
     }
     return member.receive(poll)

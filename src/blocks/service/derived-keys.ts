@@ -1,0 +1,60 @@
+import { Buffer } from 'node:buffer'
+import { createHash } from 'node:crypto'
+
+/** Returns the idempotency key of a nested call, from a hash of the call's content. */
+export type DeriveKey = (content: string) => string
+
+const hashOf = (data: string | Uint8Array): string => createHash('sha256').update(data).digest('hex')
+
+/** Numbers the calls that have the same content, so that each of them takes effect. */
+function numbered(keyOf: (content: string, id: string) => string): DeriveKey {
+  const counts = new Map<string, number>()
+  return (content) => {
+    counts.set(content, (counts.get(content) ?? 0) + 1)
+    return keyOf(content, `${content} ${counts.get(content)}`)
+  }
+}
+
+export const keysOfRequest = (key: string): DeriveKey => numbered((_, id) => hashOf(`${key} ${id}`))
+
+/** Returns a factory for the attempts of one guarded call. Each attempt reuses the keys of the earlier ones. */
+export function keysOfAttempts(outer: DeriveKey): () => DeriveKey {
+  const keys: Record<string, string> = {}
+  return () => numbered((content, id) => (keys[id] ??= outer(content)))
+}
+
+/** Hashes a request, without its random multipart boundary. A stream is left out, because it can be read only once. */
+export async function requestContent(
+  target: string,
+  headers: Headers,
+  body: RequestInit['body'],
+): Promise<string> {
+  const hash = createHash('sha256').update(target)
+  const boundary = /boundary="?([^";]+)/i.exec(headers.get('content-type') ?? '')?.[1]
+  for (const part of body instanceof FormData || body instanceof URLSearchParams
+    ? [...body].flat()
+    : [body]) {
+    hash.update('\0')
+    if (part instanceof Blob) for await (const chunk of part.stream()) hash.update(chunk)
+    else if (typeof part === 'string' || part instanceof Uint8Array)
+      hash.update(boundary ? Buffer.from(part).toString('latin1').replaceAll(boundary, '') : part)
+  }
+  return hash.digest('hex')
+}
+
+/** Hashes plain data. Class instances, such as connections, are left out, because their state differs on a retry. */
+export function dataContent(data: unknown): string {
+  const seen = new Set<unknown>()
+  const plain = (value: unknown): unknown => {
+    if (Object(value) !== value) return String(value)
+    if (value instanceof Date || value instanceof URL) return value.toJSON()
+    if (value instanceof Uint8Array) return hashOf(value)
+    const fields = value instanceof Map || value instanceof Set ? [...value] : (value as object)
+    const isPlain =
+      Array.isArray(fields) || (Object.getPrototypeOf(value)?.constructor?.name ?? 'Object') === 'Object'
+    if (!isPlain || seen.has(value)) return null
+    seen.add(value)
+    return Object.entries(fields).map(([name, field]) => [name, plain(field)])
+  }
+  return hashOf(JSON.stringify(plain(data)))
+}
