@@ -430,3 +430,15 @@ test('a duplicate is reported if a writer without indexes stores it between the 
   await client.transact((tx) => tx.put(contended, 'a', { n: 0, code: 'same' }))
   await expect(items.index('code').ready()).rejects.toThrow('"a" and "b"')
 })
+
+test('a unique value stays taken for a release whose schema strips the field that it came from', async () => {
+  const { dure } = await setUp()
+  const by = (user: { email?: string | undefined; login?: string | undefined }) => user.email ?? user.login
+  const indexes = { email: { by, unique: true } }
+  const schema = z.object({ email: z.string().optional() })
+  const older = dure.keyspace('users', { schema, indexes })
+  const newer = dure.keyspace('users', { schema: schema.extend({ login: z.string().optional() }), indexes })
+  await newer.put('owner', { login: 'ann' })
+  await expect(older.put('newcomer', { email: 'ann' })).rejects.toMatchObject({ code: 'not-unique' })
+  expect((await newer.index('email').get('ann')).key).toBe('owner')
+})

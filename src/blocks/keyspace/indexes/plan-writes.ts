@@ -1,3 +1,4 @@
+import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type {
   Comparison,
@@ -180,7 +181,7 @@ export class WritePlanner {
         catalog = await this.#set.load(this.#call)
         continue
       }
-      if (holders !== undefined && !(await this.#areFree(claims, holders, repair))) continue
+      if (holders !== undefined && !(await this.#areFree(catalog, claims, holders, repair))) continue
       await this.#checkUnrepairedRows([...unrepaired], claims)
       const unchecked = await this.#checkUnindexedRows(catalog, claims)
       if (unchecked !== undefined) {
@@ -317,6 +318,7 @@ export class WritePlanner {
    * false if it has removed stale index entries, so that the caller must read again.
    */
   async #areFree(
+    catalog: Catalog,
     claims: readonly UniqueClaim[],
     ranges: readonly RangeComparison[],
     repair: Repair,
@@ -332,7 +334,10 @@ export class WritePlanner {
       )
         continue
       for (const key of holders.filter((holder) => !this.#writes.some((write) => write.key === holder))) {
-        if (await this.#holds(key, claim)) throw this.#violation(claim, key)
+        const isTaken =
+          (await this.#holds(key, claim)) ||
+          (catalog.isReady(claim.index) && (await this.#isEntryCurrent(key, claim)))
+        if (isTaken) throw this.#violation(claim, key)
         stale.push({ slot: claim.slot, key })
       }
     }
@@ -403,6 +408,16 @@ export class WritePlanner {
     const { context, layout } = this.#space
     const row = await context.store.get(layout.row(key), this.#call.options())
     return row.exists && (await this.#slotsOfRow(index, key, row.value)).includes(slot)
+  }
+
+  /** Whether the row is unchanged since it was indexed with this value, possibly by a release with another `by` or schema. */
+  async #isEntryCurrent(key: Binary, { index, slot }: UniqueClaim): Promise<boolean> {
+    const { layout } = this.#space
+    const [row, stored] = await this.#call.get([layout.row(key), layout.record(key)])
+    const record = decodeRecord(stored!)
+    // A second slot is a marker that the entry may be out of date.
+    const slots = record.slots.filter((each) => indexOfSlot(each) === index.name)
+    return row!.exists && record.checksum === checksum(row!.value) && slots.length === 1 && slots[0] === slot
   }
 
   async #slotsOfRow(index: DeclaredIndex, key: Binary, bytes: Uint8Array): Promise<readonly Slot[]> {
