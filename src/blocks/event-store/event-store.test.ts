@@ -229,7 +229,8 @@ test('a decision that the store refuses does not fail the others of its commit',
       ['a', 'refused', 'b'].map((stream) => carts.decide(stream, add(1))),
     )
     expect(ended.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
-    expect(commits).toHaveBeenCalledTimes(4)
+    // The batch, each decision alone, and the refused one again without the contention flag.
+    expect(commits).toHaveBeenCalledTimes(5)
   }))
 
 test('a lost lock fails only its own decision in a batch', () =>

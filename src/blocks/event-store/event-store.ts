@@ -1,5 +1,4 @@
 import { assert } from '../../foundation/assert.ts'
-import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { copyValue } from '../../foundation/copy-value.ts'
@@ -17,7 +16,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
-import { aborted, backoffTimers, sleep, unlessAborted } from '../core/block-context.ts'
+import { aborted, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
@@ -26,10 +25,13 @@ import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { registerSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
+import { Contender } from '../transaction/contention/contender.ts'
+import type { OrderedAttempt, SendCommit } from '../transaction/contention/ordered-commit.ts'
+import { type PriorityTables, priorityTablesFor } from '../transaction/contention/priority-table.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
 import { encodeSnapshot, fitsInCommit, type Snapshot } from './snapshot.ts'
 import { type Folded, StreamReader } from './stream-reader.ts'
-import { type Head, lastOfBatch, readBatch, StreamRows } from './stream-rows.ts'
+import { type Head, lastOfBatch, readBatch, STREAMS, StreamRows } from './stream-rows.ts'
 
 export interface EventStoreOptions<State, Event> {
   /** A Standard Schema (zod, valibot, arktype …) for the current version of the events. */
@@ -90,8 +92,7 @@ interface Decision<State, Event> {
   readonly ifLength: number | undefined
   /** Returns the options for the next store call, with the remaining time. */
   readonly call: () => CallOptions
-  readonly deadlineMs: number
-  readonly signal: AbortSignal | undefined
+  readonly contender: Contender
 }
 
 interface Appended<State> {
@@ -118,7 +119,6 @@ const notInDecisions: Misplaced = {
 }
 const TIMEOUT_MS = 5_000
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
-const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
 /**
  * Event sourcing: each entity has a stream of events, and its state is computed by folding them.
@@ -145,6 +145,7 @@ export class EventStore<State, Event> {
   readonly #publish: (events: readonly NewEvent[]) => Operation
   readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
+  readonly #tables: PriorityTables | undefined
   /** For each stream, the latest unfinished `decide` call of this process. The next call waits for it. */
   readonly #pending = new Map<string, Promise<void>>()
 
@@ -161,6 +162,7 @@ export class EventStore<State, Event> {
     this.#context = context
     this.#options = { evolve, ...(schema && { schema }), ...(snapshot && { snapshot: { ...snapshot } }) }
     this.#counts = counts
+    this.#tables = priorityTablesFor(context)
     const { operation } = context.log
     assert(operation !== undefined, 'the events of an event store are in the store')
     this.#publish = (events) => operation(name, events)
@@ -212,6 +214,13 @@ export class EventStore<State, Event> {
       timeoutMs: Math.max(1, deadlineMs - runtime.clock.monotonicMs()),
     })
     const idempotencyRow = idempotencyKey === undefined ? undefined : rows.idempotencyRow(idempotencyKey)
+    const within = async <Value>(work: Promise<Value>): Promise<Value> => {
+      const leftMs = deadlineMs - runtime.clock.monotonicMs()
+      if (leftMs > 0 && (await this.#waitFor(work, leftMs, signal))) return work
+      const message = `the decision timed out after ${contender.attempts} conflicts: nothing was appended to ${this.name}/${stream}`
+      throw new DureError('timeout', message, { retryable: true })
+    }
+    const contender: Contender = new Contender(this.#context, this.#tables, { callOptions: call, within })
     const decision = {
       decide,
       holding: [...claimsOf(holding)],
@@ -219,8 +228,7 @@ export class EventStore<State, Event> {
       idempotencyRow,
       ifLength,
       call,
-      deadlineMs,
-      signal,
+      contender,
     }
     const done = withResolvers<void>()
     const before = this.#pending.get(stream)
@@ -232,6 +240,7 @@ export class EventStore<State, Event> {
       const descriptor = { name: `decide ${this.name}`, attributes: { 'dure.stream': stream } }
       return await inSpan(this.#context, descriptor, () => this.#decide(stream, rows, decision))
     } finally {
+      if (contender.hasPriority) await contender.releasePriority()
       done.resolve()
       if (this.#pending.get(stream) === done.promise) this.#pending.delete(stream)
     }
@@ -242,11 +251,16 @@ export class EventStore<State, Event> {
     return { topic: this.#topic }
   }
 
-  async #waitFor(done: Promise<void>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const timeout = withResolvers<void>()
-    const timer = this.#context.runtime.timer(timeoutMs, timeout.resolve)
+  /** Returns whether `done` has resolved in time. */
+  async #waitFor(
+    done: Promise<unknown>,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean> {
+    const timeout = withResolvers<boolean>()
+    const timer = this.#context.runtime.timer(timeoutMs, () => timeout.resolve(false))
     try {
-      await unlessAborted(Promise.race([done, timeout.promise]), signal)
+      return await unlessAborted(Promise.race([done.then(() => true), timeout.promise]), signal)
     } catch {
       // Neither `done` nor the timeout promise ever rejects, so the error must come from the abort signal.
       throw aborted(signal)
@@ -258,11 +272,14 @@ export class EventStore<State, Event> {
   async #decide(
     stream: string,
     rows: StreamRows,
-    { decide, holding, claims, idempotencyRow, ifLength, call, deadlineMs, signal }: Decision<State, Event>,
+    { decide, holding, claims, idempotencyRow, ifLength, call, contender }: Decision<State, Event>,
   ): Promise<State> {
-    const { store, runtime } = this.#context
+    const { store } = this.#context
     const reader = this.#reader
+    const head = [{ keyspace: STREAMS + this.name, key: rows.head }]
+    const used: OrderedAttempt = { writes: head, usedRows: { reads: head, ranges: [], writes: head } }
     for (let attempt = 0; ; attempt++) {
+      contender.startAttempt()
       const cached = reader.cached(rows)
       const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
       if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
@@ -297,28 +314,23 @@ export class EventStore<State, Event> {
         comparisons.push({ key: idempotencyRow, version: absent })
         operations.push({ kind: 'put', key: idempotencyRow, value: utf8('{}'), ttlMs: IDEMPOTENCY_TTL_MS })
       }
-      const send = () => this.#commits.commit({ names: [stream], comparisons, operations, published, call })
-      const result = await (holding.length === 0 ? send() : commitHolding(holding, send))
-      if (result.committed) {
+      const send: SendCommit = (operations, common) => {
+        const change = { names: [stream], comparisons, common, operations, published, call }
+        const sendNow = () => this.#commits.commit(change)
+        return holding.length === 0 ? sendNow() : commitHolding(holding, sendNow)
+      }
+      const result = await contender.commit(used, { comparisons, operations }, send)
+      if (result?.committed) {
         const version = events.length === 0 ? before.version : result.version
         return reader.stateOf(rows, reader.remember(rows, { ...after, version }), call)
       }
-      if (claims.some(({ version }, i) => result.found[i] !== version)) {
+      if (result !== undefined && claims.some(({ version }, i) => result.found[i] !== version)) {
         throw new DureError(
           'lease-lost',
           `nothing was appended to ${this.name}/${stream}: a claim in \`holding\` was lost`,
         )
       }
-      if (runtime.clock.monotonicMs() >= deadlineMs) {
-        const message = `the decision timed out after ${attempt + 1} conflicts: nothing was appended to ${this.name}/${stream}`
-        throw new DureError('timeout', message, { retryable: true })
-      }
-      if (attempt > 0)
-        await sleep(
-          backoffTimers(runtime),
-          backoffMs(CONFLICT_BACKOFF, attempt, runtime.random.next()),
-          signal,
-        )
+      await contender.awaitTurn(used)
     }
   }
 

@@ -16,7 +16,7 @@ import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
 import { ConflictQueue, type Ticket } from './contention/conflict-queue.ts'
 import { prefetchTable } from './contention/ordered-commit.ts'
-import { PriorityTables } from './contention/priority-table.ts'
+import { type PriorityTables, priorityTablesFor } from './contention/priority-table.ts'
 import { checkDuplicateInSql } from './duplicate-in-sql.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import type { ReadSource } from './read-set.ts'
@@ -68,8 +68,7 @@ export class Transactions {
   /** `currentCall` returns an object that identifies the request that is being handled. */
   constructor(context: BlockContext, currentCall: () => object | undefined = () => undefined) {
     this.#context = context
-    const { commit, leases, watch } = context.store.guarantees
-    this.#tables = commit !== 'key' && leases && watch ? new PriorityTables(context) : undefined
+    this.#tables = priorityTablesFor(context)
     this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
     this.#reusedKeys = new ReusedKeys(context, currentCall)
     this.#readBatcher = new ReadBatcher(context)
@@ -112,6 +111,7 @@ export class Transactions {
     // idempotency key rules this out, because the caller must learn now whether the key was already used.
     const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
     this.#openCount++
+    const { contender } = run
     let ticket: Ticket | undefined
     try {
       for (;;) {
@@ -137,19 +137,19 @@ export class Transactions {
           return done.result
         }
         const isFirstInProcess = skipsQueue || !this.#mustWait(attempt)
-        if (!skipsQueue) await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
-        if (isFirstInProcess) await run.awaitTurn(attempt)
+        if (!skipsQueue) ticket = this.#conflicts.enqueue(attempt.keys)
+        await contender.awaitTurn(attempt, isFirstInProcess ? undefined : ticket!.ready)
       }
     } catch (error) {
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
     } finally {
-      if (run.hasPriority) await run.releasePriority()
+      if (contender.hasPriority) await contender.releasePriority()
       run.end()
       this.#openCount--
-      onEnd(run.attempts)
+      onEnd(contender.attempts)
       this.counts.transactions++
-      this.counts.transactionRuns += run.attempts
-      if (ticket !== undefined) this.#conflicts.release(ticket)
+      this.counts.transactionRuns += contender.attempts
+      if (ticket !== undefined) this.#conflicts.release(ticket, contender.runMs)
     }
   }
 

@@ -1,5 +1,4 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type {
@@ -13,26 +12,17 @@ import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transa
 import { absent } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { CommitBatcher } from '../core/batching/commit-batcher.ts'
-import { aborted, type BlockContext, backoffTimers, sleep } from '../core/block-context.ts'
+import { aborted, type BlockContext } from '../core/block-context.ts'
 import { type Claim, commitHolding } from '../core/claim/claim.ts'
 import type { AdaptiveConsistency } from './adaptive-consistency.ts'
 import type { Attempt } from './attempt.ts'
-import { footprintsOf } from './contention/footprint.ts'
-import { commitInOrder, type SendCommit } from './contention/ordered-commit.ts'
-import { Priority, SLOW_RUN_MS } from './contention/priority.ts'
+import { Contender } from './contention/contender.ts'
+import type { SendCommit } from './contention/ordered-commit.ts'
 import type { PriorityTables } from './contention/priority-table.ts'
 import type { StoredResult } from './stored-result.ts'
 import type { Tx } from './tx.ts'
 
 const TIMEOUT_MS = 5_000
-const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
-/** After this many conflicts a transaction gets a timestamp. A slow one gets it after the first. */
-const CONFLICTS_BEFORE_PRIORITY = 3
-/**
- * After this many further conflicts it gets a new timestamp. They come from writers that are not ordered, such as a
- * plain `put`, and younger transactions must not wait for as long as those continue.
- */
-const CONFLICTS_WITH_PRIORITY = 4
 
 /** The transaction whose function is running in the current async context. It is used to detect nesting. */
 interface Running {
@@ -67,14 +57,7 @@ export class TransactionCall<Result> {
   #cancelReason: DureError | undefined
   /** Rejects the pending call of `within`. */
   #rejectPending: (reason: DureError) => void = () => {}
-  #attemptStartMs: number
-  #priority: Priority | undefined
-  /** Whether the last attempt did not commit because an older transaction had read one of its keys. */
-  #hasYielded = false
-  /** The conflicts since the call began, or since it got its timestamp. */
-  #conflicts = 0
-  /** How many times the function has run. */
-  attempts = 0
+  readonly contender: Contender
   /** Whether a commit got no response, and so may have been applied or may still be. */
   isOutcomeUnknown = false
 
@@ -82,8 +65,8 @@ export class TransactionCall<Result> {
     this.#context = context
     this.#request = request
     this.#timeoutMs = request.call.timeoutMs ?? TIMEOUT_MS
-    this.#attemptStartMs = context.runtime.clock.monotonicMs()
-    this.#deadlineMs = this.#attemptStartMs + this.#timeoutMs
+    this.contender = new Contender(context, request.tables, this)
+    this.#deadlineMs = context.runtime.clock.monotonicMs() + this.#timeoutMs
     const { signal } = request.call
     this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#cancel(this.#timeoutError()))
     this.#abort = () => this.#cancel(aborted(signal))
@@ -99,43 +82,12 @@ export class TransactionCall<Result> {
     return tx === undefined ? { signal, timeoutMs } : { signal, timeoutMs, tx }
   }
 
-  /** Waits until the call may run again after `attempt`, which did not commit. */
-  async awaitTurn(attempt: Attempt): Promise<void> {
-    const { runtime } = this.#context
-    const { tables, call } = this.#request
-    const runMs = runtime.clock.monotonicMs() - this.#attemptStartMs
-    if (!this.#hasYielded) this.#conflicts++
-    const needsPriority =
-      this.#hasYielded || runMs >= SLOW_RUN_MS || this.#conflicts >= CONFLICTS_BEFORE_PRIORITY
-    if (this.hasPriority && this.#conflicts >= CONFLICTS_WITH_PRIORITY) await this.releasePriority()
-    if (tables !== undefined && needsPriority && !this.hasPriority) {
-      this.#priority = new Priority(this.#context, tables, () => this.callOptions())
-      this.#conflicts = 0
-    }
-    if (await this.within(this.#priority?.awaitTurn(footprintsOf(attempt.usedRows), runMs))) return
-    if (this.attempts === 1) return
-    const delayMs = backoffMs(CONFLICT_BACKOFF, this.attempts, runtime.random.next())
-    await sleep(backoffTimers(runtime), delayMs, call.signal)
-  }
-
-  get hasPriority(): boolean {
-    return this.#priority !== undefined
-  }
-
-  async releasePriority(): Promise<void> {
-    const released = this.#priority!.release()
-    this.#priority = undefined
-    // After the deadline or an abort, the release continues in the background and does not change the call's outcome.
-    await this.within(released).catch(() => undefined)
-  }
-
   /** Runs the function once and commits. Returns undefined if the transaction must be retried. */
   async attempt(
     attempt: Attempt,
     mayCommit: () => boolean,
   ): Promise<{ readonly result: Result } | undefined> {
-    if (this.attempts++ > 0) this.#attemptStartMs = this.#context.runtime.clock.monotonicMs()
-    this.#hasYielded = false
+    this.contender.startAttempt()
     const { storedResult, claims } = this.#request
     const state: Running = { store: this.#context.store, hasEnded: false }
     let outcome: Outcome<Result>
@@ -201,7 +153,7 @@ export class TransactionCall<Result> {
     attempt: Attempt,
     outcome: { readonly result: Result },
   ): Promise<{ readonly result: Result } | undefined> {
-    const { storedResult, tables } = this.#request
+    const { storedResult } = this.#request
     const claims = [...this.#request.claims, ...attempt.claims]
     let changes: Awaited<ReturnType<Attempt['changes']>>
     try {
@@ -228,14 +180,7 @@ export class TransactionCall<Result> {
     }
     let response: CommitResult | undefined
     try {
-      response = await (tables === undefined
-        ? send(operations, [])
-        : commitInOrder(
-            { tables, priority: this.#priority, within: (work) => this.within(work) },
-            attempt,
-            changes,
-            send,
-          ))
+      response = await this.contender.commit(attempt, changes, send)
     } catch (error) {
       if (!(error instanceof DureError) || error.outcome === 'failed') throw error
       this.isOutcomeUnknown = true
@@ -245,7 +190,6 @@ export class TransactionCall<Result> {
       return undefined
     }
     if (response === undefined) {
-      this.#hasYielded = true
       this.#request.readPolicy.onConflict()
       return undefined
     }
@@ -300,10 +244,10 @@ export class TransactionCall<Result> {
   }
 
   #timeoutError(): DureError {
+    const { attempts, hasYielded } = this.contender
     let why = 'its function or the store was too slow'
-    if (this.attempts > 1)
-      why = `its function ran ${this.attempts} times, because of conflicts with other writes`
-    if (this.#hasYielded) why = 'it waited for older transactions that use its keys'
+    if (attempts > 1) why = `its function ran ${attempts} times, because of conflicts with other writes`
+    if (hasYielded) why = 'it waited for older transactions that use its keys'
     return new DureError('timeout', `the transaction did not end within ${this.#timeoutMs} ms: ${why}`, {
       retryable: true,
     })

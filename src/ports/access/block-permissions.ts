@@ -41,7 +41,12 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   // An event store also needs access to the topic of the same name, to which it publishes its events.
   '+stream': (name, access) =>
     access === 'write'
-      ? [rowsOf('+topic', name, 'append'), rowsOf('+published', name, 'write'), ...consumerOf(name)]
+      ? [
+          rowsOf('+topic', name, 'append'),
+          rowsOf('+published', name, 'write'),
+          rowsOf('+priority\0+stream', name, 'write'),
+          ...consumerOf(name),
+        ]
       : blockPermissions('+topic', name, access),
   '+projection': (name, access) => [
     rowsOf('+election', `projection/${withSuffixes(name, '/')}`, access),

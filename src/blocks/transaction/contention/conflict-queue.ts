@@ -1,13 +1,16 @@
 /** The queue entry of a transaction that had a conflict. */
 export interface Ticket {
-  /** Resolves when the transaction may retry: no transaction that was queued earlier needs one of its keys. */
-  readonly ready: Promise<void>
+  /**
+   * Resolves when the transaction may retry: no transaction that was queued earlier needs one of its keys. The value is
+   * the length of its predecessor's last run.
+   */
+  readonly ready: Promise<number>
 }
 
 interface QueuedTicket extends Ticket {
   readonly keys: ReadonlySet<string>
   /** Resolves `ready`. Undefined once it has been called. */
-  start: (() => void) | undefined
+  start: ((runMs: number) => void) | undefined
 }
 
 /**
@@ -20,11 +23,11 @@ export class ConflictQueue {
 
   /** Queues a transaction for the keys that its retry will need. The caller must release the ticket. */
   enqueue(keys: ReadonlySet<string>): Ticket {
-    let start: () => void = () => {}
-    const ready = new Promise<void>((resolve) => (start = resolve))
+    let start: (runMs: number) => void = () => {}
+    const ready = new Promise<number>((resolve) => (start = resolve))
     const ticket: QueuedTicket = { ready, keys, start }
     this.#tickets.push(ticket)
-    this.#startNext()
+    this.#startNext(0)
     return ticket
   }
 
@@ -37,16 +40,16 @@ export class ConflictQueue {
     return this.#tickets.some((ticket) => intersect(ticket.keys, keys))
   }
 
-  release(ticket: Ticket): void {
+  release(ticket: Ticket, runMs: number): void {
     this.#tickets.splice(this.#tickets.indexOf(ticket as QueuedTicket), 1)
-    this.#startNext()
+    this.#startNext(runMs)
   }
 
-  #startNext(): void {
+  #startNext(runMs: number): void {
     for (const [index, ticket] of this.#tickets.entries()) {
       if (ticket.start === undefined) continue
       if (this.#tickets.slice(0, index).some((earlier) => intersect(earlier.keys, ticket.keys))) continue
-      ticket.start()
+      ticket.start(runMs)
       ticket.start = undefined
     }
   }

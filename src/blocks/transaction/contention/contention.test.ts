@@ -109,6 +109,47 @@ test.for([1, 2, 16])('a slow transaction commits in its second run beside %i fas
   }),
 )
 
+test('several slow transactions of one process each commit in their second run', () =>
+  inVirtualTime(async (processes) => {
+    const slow = startRemote(processes)
+    const load = contend(processes, startMany(processes, 2), 4_000)
+    const calls = Array.from({ length: 5 }, () => addSlowly(processes, slow, 500))
+    expect(await Promise.all(calls)).toEqual([2, 2, 2, 2, 2])
+    await load
+  }))
+
+test('a slow decision commits in its second run, and younger ones wait until their timeout at most', () =>
+  inVirtualTime(async (processes) => {
+    const [slow, fast, impatient] = startMany(processes, 3).map((dure) =>
+      dure.eventStore('sums', { initial: 0, evolve: (sum: number, added: number) => sum + added }),
+    )
+    const load = (async () => {
+      for (let i = 0; i < 400; i++) await fast!.decide('a', () => [1])
+    })()
+    const decide = vi.fn(() => processes.sleep(700).then(() => [1_000]))
+    const decided = slow!.decide('a', decide)
+    await processes.sleep(900)
+    await expect(impatient!.decide('a', () => [1], { timeoutMs: 100 })).rejects.toMatchObject({
+      code: 'timeout',
+      outcome: 'failed',
+    })
+    await Promise.all([decided, load])
+    expect(decide).toHaveBeenCalledTimes(2)
+    expect((await slow!.get('a')).state).toBe(1_400)
+  }))
+
+test('a burst of calls whose first runs are slow drains at the speed of their retries', () =>
+  inVirtualTime(async (processes) => {
+    const burst = (dure: Dure) =>
+      Array.from({ length: 100 }, () => {
+        let runs = 0
+        return addSlowly({ ...processes, sleep: (ms) => processes.sleep(runs++ === 0 ? ms : 0) }, dure, 200)
+      })
+    expect(
+      await durationMs(processes, () => Promise.all(startMany(processes, 2).flatMap(burst))),
+    ).toBeLessThan(4_000)
+  }))
+
 test('a process with a ten times slower network gets its turns', () =>
   inVirtualTime(async (processes) => {
     const load = contend(processes, startMany(processes, 4), 3_000)

@@ -15,11 +15,11 @@ export interface UsedRows {
   readonly writes: readonly { readonly key: Uint8Array }[]
 }
 
-/** Index entries belong to their keyspace, and a limiter counts as a keyspace. Other internal rows have none. */
+/** Index entries belong to their keyspace, and a limiter or event store counts as one. Other internal rows have none. */
 function keyspaceOf(key: Binary): string | undefined {
   const [space, name] = key.split('\0', 2)
   if (space === '+index') return name
-  if (space === '+limiter') return `${space}\0${name}`
+  if (space === '+limiter' || space === '+stream') return `${space}\0${name}`
   return space!.startsWith('+') ? undefined : space
 }
 

@@ -2,10 +2,9 @@ import type { CommitResult, Comparison, Operation } from '../../../ports/key-val
 import { limits } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { isRefusal } from '../../core/batching/call-batcher.ts'
-import type { Attempt } from '../attempt.ts'
 import type { Changes } from '../participant.ts'
 import type { UsedKey } from '../used-keys.ts'
-import { footprintsOf, invalidates } from './footprint.ts'
+import { footprintsOf, invalidates, type UsedRows } from './footprint.ts'
 import type { Priority } from './priority.ts'
 import type { PriorityTable, PriorityTables } from './priority-table.ts'
 
@@ -14,6 +13,11 @@ export type SendCommit = (
   operations: readonly Operation[],
   flags: readonly Comparison[],
 ) => Promise<CommitResult>
+
+export interface OrderedAttempt {
+  readonly writes: readonly Pick<UsedKey, 'keyspace' | 'key'>[]
+  readonly usedRows: UsedRows
+}
 
 interface OrderedCall {
   readonly tables: PriorityTables
@@ -34,7 +38,7 @@ export function prefetchTable(
 /** Commits an attempt. Returns undefined instead if that would invalidate the reads of an older transaction. */
 export async function commitInOrder(
   { tables, priority, within }: OrderedCall,
-  attempt: Attempt,
+  attempt: OrderedAttempt,
   { comparisons, operations }: Changes,
   send: SendCommit,
 ): Promise<CommitResult | undefined> {
@@ -88,7 +92,7 @@ export async function commitInOrder(
 const invalidatesOlder = (
   tables: PriorityTables,
   priority: Priority | undefined,
-  attempt: Attempt,
+  attempt: OrderedAttempt,
 ): boolean =>
   [...footprintsOf(attempt.usedRows)].some(([keyspace, own]) =>
     tables

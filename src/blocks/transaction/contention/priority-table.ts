@@ -170,3 +170,9 @@ export class PriorityTables {
     this.#freeIds.push(id)
   }
 }
+
+/** Returns undefined if the store lacks a feature that timestamp ordering needs. */
+export function priorityTablesFor(context: BlockContext): PriorityTables | undefined {
+  const { commit, leases, watch } = context.store.guarantees
+  return commit !== 'key' && leases && watch ? new PriorityTables(context) : undefined
+}
