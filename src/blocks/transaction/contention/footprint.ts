@@ -1,3 +1,4 @@
+import { INDEX_KEYSPACE } from '../../../ports/key-value/change-marks.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import { type Binary, toBinary } from '../../keyspace/indexes/index-value.ts'
 
@@ -18,7 +19,7 @@ export interface UsedRows {
 /** Index entries belong to their keyspace, and a limiter or event store counts as one. Other internal rows have none. */
 function keyspaceOf(key: Binary): string | undefined {
   const [space, name] = key.split('\0', 2)
-  if (space === '+index') return name
+  if (space === INDEX_KEYSPACE) return name
   if (space === '+limiter' || space === '+stream') return `${space}\0${name}`
   return space!.startsWith('+') ? undefined : space
 }
