@@ -54,6 +54,8 @@ export class CallContext implements CurrentCall {
   readonly #outer: CallContext | undefined
   readonly #hasEnded: (() => boolean) | undefined
   #wasQueued: boolean
+  /** The number of turns that this call and its nested calls are waiting for. */
+  #waiting = 0
   readonly #clock: Clock
   /** The controller behind `signal`. It is created on first access, because most functions never use the signal. */
   #controller: AbortController | undefined
@@ -84,14 +86,19 @@ export class CallContext implements CurrentCall {
 
   /** Whether the call has run out of time after waiting in one of this process's queues. */
   get isCutShort(): boolean {
-    return this.#wasQueued && this.isExpired
+    return (this.#wasQueued || this.#waiting > 0) && this.isExpired
   }
 
-  /** Waits for a turn in one of this process's queues. */
+  /** Waits for a turn in one of this process's queues. The wait also counts for enclosing calls with this deadline. */
   async queue(turn: Promise<void>): Promise<void> {
     const beforeMs = this.leftMs
-    await turn
-    this.#wasQueued ||= beforeMs - this.leftMs > beforeMs * QUEUED_FRACTION_MAX
+    this.#waiting++
+    try {
+      await (this.#outer?.deadlineMs === this.deadlineMs ? this.#outer.queue(turn) : turn)
+    } finally {
+      this.#waiting--
+      this.#wasQueued ||= beforeMs - this.leftMs > beforeMs * QUEUED_FRACTION_MAX
+    }
   }
 
   get leftMs(): number {

@@ -46,7 +46,7 @@ export async function requestContent(
 export function dataContent(data: unknown): string {
   const seen = new Set<unknown>()
   const plain = (value: unknown): unknown => {
-    if (Object(value) !== value) return String(value)
+    if (Object(value) !== value || value instanceof URLSearchParams) return String(value)
     if (value instanceof Date || value instanceof URL) return value.toJSON()
     if (value instanceof Uint8Array) return hashOf(value)
     const fields = value instanceof Map || value instanceof Set ? [...value] : (value as object)

@@ -70,3 +70,30 @@ test('work that a guarded function leaves behind is free of its deadline', () =>
     ).call([])
     expect(await later).toEqual({ value: 5_000 })
   }))
+
+test.for([
+  [300, []],
+  [60_000, ['open']],
+] as const)(
+  'behind the queue of a nested call, a dependency that takes %i ms causes the states %j',
+  ([delayMs, expected]) =>
+    inVirtualTime(async ({ runtime, sleep }) => {
+      const states: string[] = []
+      const inner = new ResiliencePolicy(runtime, () => sleep(delayMs), { concurrency: 2 })
+      const outer = new ResiliencePolicy(runtime, () => inner.call([]).then(() => sleep(1)), {
+        timeoutMs: 1_000,
+        onBreaker: (state) => states.push(state),
+      })
+      await Promise.all(Array.from({ length: 50 }, () => outer.call([])))
+      expect(states).toEqual(expected)
+    }),
+)
+
+test('an error for which isFailure throws counts as a failure', () =>
+  inVirtualTime(async ({ runtime }) => {
+    const error = new Error('no response')
+    const isFailure = (thrown: unknown) => (thrown as { response: Response }).response.status >= 500
+    const policy = new ResiliencePolicy(runtime, () => Promise.reject(error), { callsMin: 1, isFailure })
+    expect(await policy.call([])).toEqual({ error, kind: 'failure' })
+    expect(await policy.call([])).toMatchObject({ kind: 'refused' })
+  }))

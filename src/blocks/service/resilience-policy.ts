@@ -208,7 +208,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
       const result = context.run(run)
       outcome = { value: isPromise(result) ? await this.#withDeadline(context, result) : result }
     } catch (error) {
-      const isFailure = context.isAborted || (this.#options.isFailure?.(error) ?? true)
+      const isFailure = context.isAborted || ((await this.#isFailure(error)) ?? true)
       outcome = { error, kind: isFailure ? 'failure' : 'expected' }
     }
     const during = this.#breaker.state
@@ -223,6 +223,12 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
     this.#bulkhead.record(nowMs, startMs, verdict)
     if (during !== this.#breaker.state) this.#reportBreakerState()
     return outcome
+  }
+
+  #isFailure(error: unknown): Promise<boolean | undefined> {
+    return callHook({ runtime: this.#runtime }, { hook: 'isFailure', where: this.#name }, () =>
+      this.#options.isFailure?.(error),
+    )
   }
 
   #withDeadline<Value>(context: CallContext, work: Promise<Value>): Promise<Value> {

@@ -4,6 +4,7 @@ import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.t
 import { CallContext, currentCall } from './call-context.ts'
 import { dataContent, keysOfRequest } from './derived-keys.ts'
 import { readRequest } from './request.ts'
+import { Breaker } from './policy/breaker.ts'
 import { ResiliencePolicy } from './resilience-policy.ts'
 import type { Service } from './service.ts'
 
@@ -310,3 +311,19 @@ test('nothing is sent once the deadline of a running request has passed', () =>
       expect(sent).toEqual([])
     },
   ))
+
+test('the timeout of a hedge does not count against a slow but healthy instance', () =>
+  withService(
+    2,
+    () => 3_500,
+    async ({ service, sleep }) => {
+      using leave = vi.spyOn(Breaker.prototype, 'leave')
+      await service.fetch('/')
+      await sleep(5_000)
+      expect(leave.mock.calls.map(([, , outcome]) => outcome)).toEqual(['success', 'aborted'])
+    },
+  ))
+
+test('URLSearchParams are part of the content of a guarded call', () => {
+  expect(dataContent(new URLSearchParams('id=1'))).not.toBe(dataContent(new URLSearchParams('id=2')))
+})

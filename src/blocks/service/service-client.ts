@@ -166,7 +166,8 @@ export class ServiceClient {
     }
     const timer = runtime.timer(call.context.leftMs / 2, () => {
       if (!this.#hasUntried(call) || !this.#budget.take(runtime.clock.monotonicMs())) return
-      const second = this.#send(call, this.#balancer.choose(this.#instances.all, call.request, call.tried)!)
+      const other = this.#balancer.choose(this.#instances.all, call.request, call.tried)!
+      const second = this.#send(call, other, { isHedge: true })
       attempts.push(second)
       second.then(offer).catch(winner.reject)
     })
@@ -174,7 +175,11 @@ export class ServiceClient {
     return winner.promise.finally(() => timer.cancel())
   }
 
-  async #send({ request, context, span, tried }: Call, selected: SelectedInstance): Promise<AttemptResult> {
+  async #send(
+    { request, context, span, tried }: Call,
+    selected: SelectedInstance,
+    { isHedge = false } = {},
+  ): Promise<AttemptResult> {
     const timeoutMs = Math.ceil(context.leftMs)
     if (timeoutMs === 0) {
       selected.end('aborted')
@@ -208,7 +213,9 @@ export class ServiceClient {
       end(response.status >= 500 ? 'failure' : 'success')
       return { response, isFinal: !(RETRYABLE_STATUSES.has(response.status) && request.isSafeToResend) }
     } catch (cause) {
-      end(init.signal?.aborted || context.isCutShort ? 'aborted' : 'failure')
+      // A hedge has had only half of the time, so its timeout says nothing about the instance.
+      const isCutShort = context.isCutShort || (isHedge && context.isExpired)
+      end(init.signal?.aborted || isCutShort ? 'aborted' : 'failure')
       if (init.signal?.aborted) return { error: init.signal.reason, isFinal: true }
       const isUnsent = response === undefined && wasNotSent(cause)
       const error = this.#networkError(cause, selected.instance.url, isUnsent)
