@@ -9,6 +9,8 @@ import type { Monitor } from './monitor.ts'
 export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'>, HandlerObserver {
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
+  /** Reports the reason of each unhandled rejection in the process, until the returned function is called. */
+  readonly watchUnhandled?: (watcher: (reason: unknown) => void) => () => void
   /**
    * Replaces `timer` for the wait between two polls, so that a simulation's virtual clock can skip idle time. If the
    * store does not change, the timer is allowed to fire as late as `dueInMs`, the earliest time at which a poll could

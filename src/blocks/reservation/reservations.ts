@@ -142,7 +142,7 @@ export class Reservations {
       this.#send(run.id, message, key, untilMs)
     const isOver = new AbortController()
     const sends: Promise<unknown>[] = []
-    const tries = new Tries()
+    const tries = new Tries(this.#context.runtime)
     const taken: Place[] = []
     const unreached: Place[] = []
     const identity = this.#context.runtime.random.id()
@@ -213,7 +213,7 @@ export class Reservations {
       await tries.finish()
     }
     try {
-      await Promise.race([reserving(), timedOut])
+      await Promise.race([reserving(), timedOut]).finally(() => tries.close())
     } catch (error) {
       isOver.abort()
       await Promise.all(sends)

@@ -1,3 +1,5 @@
+import { type BlockRuntime, sleep } from '../core/block-context.ts'
+
 /** State shared by the promise of a try and all promises that are chained to it. */
 export interface TryChain {
   /** Whether the function has attached `.catch`, and so can do without this part. */
@@ -8,18 +10,37 @@ type Handler<Input, Output> = ((input: Input) => Output | PromiseLike<Output>) |
 
 /**
  * Finds the failed tries that the function of a reservation has not handled. A failure is handled by `.catch`, or by
- * awaiting it before the function returns.
+ * awaiting it before the function returns, unless it then becomes an unhandled rejection.
  */
 export class Tries {
   readonly #checks: (() => Promise<void>)[] = []
+  readonly #runtime: BlockRuntime
+  readonly #errors = new Set<unknown>()
+  /** The errors that were awaited by something that nothing awaits, such as an async callback of `forEach`. */
+  readonly #escaped: unknown[] = []
+  readonly #stopWatching: (() => void) | undefined
   #hasReturned = false
+
+  constructor(runtime: BlockRuntime) {
+    this.#runtime = runtime
+    this.#stopWatching = runtime.watchUnhandled?.((reason) => {
+      if (this.#errors.has(reason)) this.#escaped.push(reason)
+    })
+  }
+
+  close(): void {
+    this.#stopWatching?.()
+  }
 
   /** Returns the promise to give to the function. */
   watch<Value>(promise: Promise<Value>, chain: TryChain): Promise<Value> {
     const watched = new WatchedPromise(promise, this, chain)
     const failed = watched.unobserved().then(
       () => undefined,
-      (error: unknown) => ({ error, isLate: this.#hasReturned }),
+      (error: unknown) => {
+        this.#errors.add(error)
+        return { error, isLate: this.#hasReturned }
+      },
     )
     this.#checks.push(async () => {
       const failure = await failed
@@ -32,7 +53,12 @@ export class Tries {
   async finish(): Promise<void> {
     this.#hasReturned = true
     // A chained callback may begin further tries.
-    while (this.#checks.length > 0) await Promise.all(this.#checks.splice(0).map((check) => check()))
+    while (this.#checks.length > 0) {
+      await Promise.all(this.#checks.splice(0).map((check) => check()))
+      // An unhandled rejection is reported only after the pending microtasks.
+      if (this.#stopWatching !== undefined && this.#errors.size > 0) await sleep(this.#runtime, 1)
+    }
+    if (this.#escaped.length > 0) throw this.#escaped[0]
   }
 }
 

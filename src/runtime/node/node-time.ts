@@ -7,6 +7,7 @@ import { nodeFetch } from './node-fetch.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
 import { stderrLogger } from './stderr-logger.ts'
+import { watchUnhandled } from './watch-unhandled.ts'
 
 const timers = new IndexedSet<NodeTimer>()
 
@@ -17,6 +18,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger
   readonly fetch: typeof nodeFetch
+  readonly watchUnhandled: typeof watchUnhandled
   readonly statisticsTimer: Runtime['timer']
 } = {
   name: `${hostname()} (process ${process.pid})`,
@@ -26,6 +28,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),
   soon: (run, isQuiet) => void (isQuiet ? process.nextTick(run) : setImmediate(run)),
   fetch: nodeFetch,
+  watchUnhandled,
   statisticsTimer(delayMs, fire) {
     const timeout = setTimeout(fire, delayMs).unref()
     return { cancel: () => clearTimeout(timeout) }
