@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
+import { types } from 'node:util'
 
 /** Returns the idempotency key of a nested call, from a hash of the call's content. */
 export type DeriveKey = (content: string) => string
@@ -47,7 +48,7 @@ export function dataContent(data: unknown): string {
   const seen = new Set<unknown>()
   const plain = (value: unknown): unknown => {
     if (Object(value) !== value || value instanceof URLSearchParams) return String(value)
-    if (value instanceof Date || value instanceof URL) return value.toJSON()
+    if (types.isDate(value) || value instanceof URL) return value.toJSON()
     if (value instanceof Uint8Array) return hashOf(value)
     const fields = value instanceof Map || value instanceof Set ? [...value] : (value as object)
     const isPlain =
