@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Closable } from '../blocks/core/graceful-close.ts'
 import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../blocks/core/testing/recording-logger.ts'
 import type { Dure } from './dure.ts'
 
 const fail = (): Promise<never> => Promise.reject(new Error('no paper'))
@@ -89,3 +90,17 @@ test.each(['its own worker without awaiting it', 'another worker'])(
       expect(running).toBe(0)
     }),
 )
+
+test('a leader and a handler that wait for each other to close are reported', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const queue = dure.queue('q')
+    const candidate = await dure.elect('boss', async ({ signal }) => {
+      await using _worker = await queue.work((): Promise<void> => candidate.close())
+      await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    })
+    await queue.add(1)
+    await sleep(15_000)
+    expect(logger.events()).toContain('close-blocked')
+  }))

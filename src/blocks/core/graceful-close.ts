@@ -2,12 +2,13 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../foundation/errors.ts'
 import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
-import { monitorOf } from './monitor.ts'
+import { logOf, monitorOf } from './monitor.ts'
 
 /** How long `close` waits for the writes that hand unfinished work back to other workers. */
 const RELEASE_TIMEOUT_MS = 2_000
 /** How long `close` waits for the handler that called it, which may in turn be waiting for `close`. */
 const CALLER_WAIT_MS = 1_000
+const OTHER_HANDLER_WARNING_MS = 10_000
 
 interface HandlerCall {
   readonly owner: object | undefined
@@ -67,7 +68,17 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
     })
     if (options?.timeoutMs === undefined) {
       const caller = handlerCalls.getStore()
-      if (caller?.owner === undefined || caller.owner !== shutdown.owner) return stopping
+      if (caller?.owner === undefined) return stopping
+      if (caller.owner !== shutdown.owner) {
+        await Promise.race([stopping, pause(runtime, OTHER_HANDLER_WARNING_MS, stopped.signal)])
+        if (caller.isRunning && !stopped.signal.aborted) {
+          logOf(context).warn(
+            { event: 'close-blocked', where },
+            `${where}: the handler of another worker is still waiting for close(). If the two wait for each other, pass timeoutMs, or do not await the call`,
+          )
+        }
+        return stopping
+      }
       // Do not return at once: after `close().then(exit)` the handler ends, and the shutdown must still be awaited.
       await Promise.race([stopping, pause(runtime, CALLER_WAIT_MS, stopped.signal)])
       return caller.isRunning ? undefined : stopping

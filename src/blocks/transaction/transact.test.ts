@@ -158,13 +158,16 @@ describe('a contended key', () => {
     let runs = 0
     const work = all.flatMap((dure) =>
       Array.from({ length: 50 }, () =>
-        dure.transact(async (tx) => {
-          runs++
-          const counters = dure.keyspace<number>('counters')
-          const { value } = await tx.get(counters, 'hits')
-          tx.put(counters, 'hits', value! + 1)
-          return value! + 1
-        }),
+        dure.transact(
+          async (tx) => {
+            runs++
+            const counters = dure.keyspace<number>('counters')
+            const { value } = await tx.get(counters, 'hits')
+            tx.put(counters, 'hits', value! + 1)
+            return value! + 1
+          },
+          { timeoutMs: 60_000 },
+        ),
       ),
     )
     const seen = await Promise.all(work)
