@@ -71,6 +71,29 @@ describe.runIf(requireMariadb())(
       expect(await pendingCount()).toBe(0)
     })
 
+    test('an inner rollback changes nothing, even if its error is caught', async () => {
+      await using dure = await open({ engine: engine() })
+      await using both = joined(dure)
+      const paid = both.transact(async ({ bank }) => {
+        await bank.query("begin not atomic insert into payments values ('inner'); end")
+        await Promise.allSettled([bank.query('# orm\nROLLBACK')])
+      })
+      await expect(paid).rejects.toThrow('that Dure manages')
+      expect([await found('inner'), await pendingCount()]).toEqual([[0, 0], 0])
+    })
+
+    test('a missing branch does not count as committed', async () => {
+      await using dure = await open({ engine: postgres({ url: server.url, schema: 'missing' }) })
+      const own = mariadb(bankUrl())
+      const finish: typeof own.branches.finish = (id, ...rest) =>
+        own.branches.finish(id, 'rollback').then(() => own.branches.finish(id, ...rest))
+      await using both = joined(dure, { ...own, branches: { ...own.branches, finish } })
+      await expect(pay(both, 'vanished')).rejects.toMatchObject({
+        outcome: 'unknown',
+        message: expect.stringContaining('cannot confirm'),
+      })
+    })
+
     test('a branch ends by another connection only when its own one is gone; then also one that has only read', async () => {
       const [own, other] = [mariadb(bankUrl()), mariadb(bankUrl())]
       const branch = await own.branches.begin('dure-reader')

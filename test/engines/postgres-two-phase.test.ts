@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { postgres as database } from '../../src/entries/databases.ts'
 import { open } from '../../src/entries/index.ts'
@@ -59,6 +60,75 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
   })
 
   const preparedCount = async () => (await shop.query('select from pg_prepared_xacts')).rowCount
+
+  test.for([
+    'commit',
+    '/* orm */ END;',
+    'select 1; commit and chain',
+    'abort',
+    'rollback work',
+    "prepare transaction 'x'",
+    '/* /* */ */ commit',
+  ])('an inner %s changes nothing, even if its error is caught', async (text) => {
+    await using dure = await open({ engine: engine() })
+    const own = database(urls[0])
+    await using both = dure.databases({ shop: own, bank: database(urls[1]) })
+    const insert: Parameters<typeof own.transaction>[0] = async (sql) => {
+      await sql.query("insert into orders values ('inner')")
+      await Promise.allSettled([sql.query({ text } as never)])
+    }
+    await expect(both.transact(({ shop }) => insert(shop))).rejects.toThrow('that Dure manages')
+    await expect(own.transaction(insert)).rejects.toThrow('that Dure manages')
+    expect([await found('inner'), await preparedCount()]).toEqual([[0, 0], 0])
+  })
+
+  test('savepoints, function bodies and text that mentions a commit are accepted', async () => {
+    await using dure = await open({ engine: engine() })
+    await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
+    await both.transact(({ shop }) =>
+      shop.query(`savepoint a; rollback to a; rollback work to savepoint a; do $$ begin null; end $$;
+        create function one() returns int begin atomic select 1; end;
+        insert into orders values (case when true then '; commit ' end)`),
+    )
+    expect(await found('; commit ')).toEqual([1, 0])
+  })
+
+  test('the identity of a database does not depend on its URL', async () => {
+    const all = [urls[0], `${urls[0]}?application_name=a`, urls[1]].map((url) => database(url))
+    const [first, same, other] = await Promise.all(all.map(({ branches }) => branches.identity!()))
+    await Promise.all(all.map((each) => each.close()))
+    expect([same === first, other === first]).toEqual([true, false])
+  })
+
+  test('a branch that an administrator has rolled back is reported until it is forgotten', async () => {
+    await using dure = await open({ engine: engine(), logger: recordingLogger() })
+    const own = database(urls[1])
+    let action = 'commit'
+    let id = ''
+    const begin: typeof own.branches.begin = async (branchId) => {
+      const branch = await own.branches.begin(branchId)
+      id = branchId.split('/')[0]!
+      return {
+        ...branch,
+        prepare: () =>
+          branch.prepare().then(async () => void (await bank.query(`${action} prepared '${branchId}'`))),
+      }
+    }
+    await using both = dure.databases({
+      shop: database(urls[0]),
+      bank: { ...own, branches: { ...own.branches, begin } },
+    })
+    await both.transact(pay('helped') as never)
+    action = 'rollback'
+    await expect(both.transact(pay('vanished') as never)).rejects.toMatchObject({
+      code: 'corrupt',
+      outcome: 'unknown',
+    })
+    const health = async () => JSON.stringify(await dure.health())
+    await expect.poll(health, { timeout: 20_000 }).toContain(`--forget ${id}`)
+    await runInProcess(['--postgres', server.url, 'database', 'pending', '--forget', id])
+    await expect.poll(health, { timeout: 20_000 }).not.toContain(id)
+  })
 
   test('more transactions on one row than the pool has connections all commit', async () => {
     await using dure = await open({ engine: engine() })

@@ -22,6 +22,10 @@ export function addDatabaseCommand(program: Command, context: CommandContext): v
     .description('list unfinished two-phase transactions; passwords are read from PGPASSWORD and MYSQL_PWD')
     .option('--finish', 'commit or roll back in the named databases, according to the recorded decision')
     .option(
+      '--forget <id>',
+      'stop reporting a decided transaction, after you have checked it in every database',
+    )
+    .option(
       '--restored',
       'with --finish: also resolve transactions of the store that this one was restored from',
     )

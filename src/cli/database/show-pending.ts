@@ -6,7 +6,7 @@ import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { isWellFormed } from '../../sql/dialects/postgres/connection/postgres-url.ts'
 import { listPending, type PendingTransaction } from '../../sql/two-phase/inspect.ts'
-import { finishInherited, finishPending } from '../../sql/two-phase/pending-branches.ts'
+import { finishInherited, finishPending, forgetPending } from '../../sql/two-phase/pending-branches.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -16,6 +16,7 @@ import { withPassword } from './with-password.ts'
 
 interface PendingOptions extends GlobalOptions {
   readonly finish?: true
+  readonly forget?: string
   readonly restored?: true
 }
 
@@ -43,10 +44,7 @@ export async function showPending(
   options: PendingOptions,
 ): Promise<void> {
   if (options.finish && named.length === 0) {
-    throw new DureError(
-      'invalid',
-      '--finish needs the databases, named as in the application: shop=postgres://… bank=mariadb://…',
-    )
+    throw new DureError('invalid', '--finish needs the databases: shop=postgres://… bank=mariadb://…')
   }
   if (options.restored && !options.finish) throw new DureError('invalid', '--restored needs --finish')
   const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env.MYSQL_PWD)))
@@ -59,6 +57,8 @@ export async function showPending(
       }
       const onMalformed = (error: unknown) => warn(errorText(error))
       const call = { timeoutMs: options.timeoutMs, onMalformed }
+      if (options.forget !== undefined)
+        await forgetPending(store, options.forget, { timeoutMs: options.timeoutMs })
       const before = await listPending({ store, runtime: nodeTime }, databases, call)
       if (!options.finish) return before
       const onError = (name: string, error: unknown) => warn(`${name}: ${errorText(error)}`)

@@ -20,21 +20,33 @@ export interface SqlDatabase extends JoinableDatabase {
  */
 export interface SqlBranches {
   begin(id: string): Promise<SqlBranch>
+  /** Returns what the server says this database is, so that two databases with one name are not confused. */
+  identity?(): Promise<string>
   /**
-   * Commits or rolls back a prepared branch. Does nothing if the ID is unknown, because another process has finished
-   * it.
+   * Commits or rolls back a prepared branch. An unknown ID is no error, because another process may have finished it.
    */
-  finish(id: string, decision: 'commit' | 'rollback'): Promise<void>
+  finish(id: string, decision: 'commit' | 'rollback', check?: BranchCheck): Promise<void>
   /** Lists the IDs of the prepared branches that start with `prefix`. */
   prepared(prefix: string): Promise<readonly string[]>
   /** Returns how long ago the branch was prepared, if the database records that. */
   preparedForMs?(id: string): Promise<number | undefined>
 }
 
+/** The server knows that a missing branch was not committed (`vanished`), or does not know how it ended. */
+export type MissingBranch = 'vanished' | 'unconfirmed'
+
+export interface BranchCheck {
+  readonly receipt: string | undefined
+  /** Called if the ID is unknown, unless the receipt proves that the branch was committed. */
+  readonly onMissing: (missing: MissingBranch) => void
+}
+
 export interface SqlBranch {
   readonly sql: SqlTransaction
   /** Prepares the branch. From then on it survives a lost connection and a server restart. */
   prepare(): Promise<void>
+  /** After `prepare`, returns a value with which the server can later tell how the branch ended. */
+  receipt?(): string | undefined
   /** Rolls back a branch that has not been prepared. */
   rollback(): Promise<void>
 }

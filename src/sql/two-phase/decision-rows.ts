@@ -38,7 +38,16 @@ export interface Decision {
    */
   readonly state: 'open' | 'commit' | 'abort' | 'done' | 'undone'
   readonly databases: readonly string[]
+  /** The branches, by the names in `databases`. Earlier releases omit them. */
+  readonly branches?: Readonly<Record<string, BranchRecord>>
+  /** The names of the branches that recovery has finished. */
+  readonly finished?: readonly string[]
   readonly atMs: number
+}
+
+export interface BranchRecord {
+  readonly identity?: string | undefined
+  readonly receipt?: string | undefined
 }
 
 export type UnfinishedDecision = Decision & { readonly state: 'open' | 'commit' | 'abort' }

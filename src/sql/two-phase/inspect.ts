@@ -28,9 +28,15 @@ export async function listPending(
     return { databases: [database], ...(forMs !== undefined && { atMs: runtime.clock.wallMs() - forMs }) }
   }
   for await (const { id, decision } of decisions(store, { timeoutMs }, onMalformed))
-    all.push({ id, ...decision })
-  for (const { id, database } of await listAbandoned(store, databases, { timeoutMs }, onMalformed)) {
-    all.push({ id, state: 'undecided', ...(await describeBranch(database, branchId(id, database))) })
+    all.push({ id, state: decision.state, databases: decision.databases, atMs: decision.atMs })
+  for (const { id, database, branch, action } of await listAbandoned(
+    store,
+    databases,
+    { timeoutMs },
+    onMalformed,
+  )) {
+    const state = action === 'commit' ? 'commit' : 'undecided'
+    all.push({ id, state, ...(await describeBranch(database, branch)) })
   }
   const own = await store.get(STORE_ID_KEY, { timeoutMs })
   const inherited = await inheritedNames(store, { timeoutMs })

@@ -12,12 +12,15 @@ import { DONE_TTL_MS, finishPending } from './pending-branches.ts'
 
 /** A fake database server that holds the committed and prepared writes of all its connections. */
 class Server {
+  static #count = 0
+  readonly #identity = `server ${Server.#count++}`
   readonly committed: unknown[] = []
   readonly prepared = new Map<string, readonly unknown[]>()
   isDown = false
 
   database(): SqlDatabase {
     const branches: SqlBranches = {
+      identity: async () => this.#identity,
       begin: async (id) => {
         const written: unknown[] = []
         return {
@@ -286,4 +289,24 @@ test('a restored cluster does not finish the transactions of the original until 
     await finishPending(store, databases, { inherited, onError: () => {}, onMalformed: () => {} })
     expect([shop.committed, shop.prepared.size]).toEqual([['own', decided], 0])
     await dure.close()
+  }))
+
+test('recovery finds a branch by its database, not by the name that a process gives it', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const neighbour = start()
+    neighbour.dure.databases({ shop: shop.database(), bank: new Server().database() })
+    await sleep(1_000)
+    const { dure } = start()
+    bank.isDown = true
+    await dure
+      .databases({ shop: shop.database(), bank: bank.database() })
+      .transact((sql) => sql.bank.query('', ['paid']))
+    await dure.close()
+    await sleep(DONE_TTL_MS + 60_000)
+    bank.isDown = false
+    start().dure.databases({ shop: bank.database(), ledger: shop.database() })
+    await sleep(5_000)
+    expect(bank.committed).toEqual(['paid'])
+    expect((await decisions(neighbour.store)[Symbol.asyncIterator]().next()).done).toBe(true)
   }))

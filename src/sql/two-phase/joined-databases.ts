@@ -1,13 +1,13 @@
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../../blocks/core/block-context.ts'
-import type { Claim } from '../../blocks/core/claim/claim.ts'
 import type { ClaimSession } from '../../blocks/core/claim/claim-session.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
+import type { Closable } from '../../blocks/core/graceful-close.ts'
 import { logOf, monitorOf } from '../../blocks/core/monitor.ts'
 import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
-import { type Candidate, elect } from '../../blocks/election/elect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
@@ -17,6 +17,7 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { Coordinator, type TransactionHandle } from './coordinator.ts'
 import type { DecisionCleaner } from './decision-cleaner.ts'
 import {
+  type BranchRecord,
   type Decision,
   decisionKey,
   decodeDecision,
@@ -24,7 +25,7 @@ import {
   ID_PREFIX,
   STORE_ID_KEY,
 } from './decision-rows.ts'
-import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branches.ts'
+import { branchId, DONE_TTL_MS, finishBranch, finishPending, missingBranchError } from './pending-branches.ts'
 import { withBranches } from './with-branches.ts'
 
 const NAME_CHARACTERS_MAX = 31
@@ -35,6 +36,12 @@ const RETRY_DELAY_MS = 500
  * operators see the transaction listed as pending.
  */
 const SLOW_MS = 1_000
+/** How long the identities of the databases are cached. They change if a URL comes to name another server. */
+const IDENTITY_MS = 10_000
+
+interface Transaction extends TransactionHandle {
+  readonly records: Record<string, BranchRecord>
+}
 
 type Outcome = 'commit' | 'abort' | 'unknown'
 
@@ -51,20 +58,20 @@ type Outcome = 'commit' | 'abort' | 'unknown'
  *
  * Guarantee: if `transact` resolves, every database has committed or will commit. If it rejects with the outcome
  * `failed`, none has. The decision is recorded in the store. If this process crashes, any process that has called
- * `dure.databases` with the same databases and names finishes the transaction. The changed rows stay locked until then.
+ * `dure.databases` with the same databases finishes the transaction. The changed rows stay locked until then.
  *
  * There is no isolation across databases: a reader may see the change in one shortly before it appears in another.
  */
 export class JoinedDatabases<Name extends string = string> implements AsyncDisposable {
   readonly #context: BlockContext
-  readonly #session: ClaimSession
   readonly #databases: ReadonlyMap<Name, JoinableDatabase>
   readonly #cleaner: DecisionCleaner
   readonly #coordinator: Coordinator
   readonly #where: string
   /** Reports failures of store writes that are retried or that no caller waits for. */
   readonly #writes: BackgroundTask
-  readonly #recovery: Candidate
+  readonly #recovery: AsyncDisposable
+  #identities: { readonly records: Transaction['records']; readonly untilMs: number } | undefined
   #storeId: Promise<string> | undefined
 
   constructor(
@@ -76,7 +83,6 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     this.#cleaner = cleaner
     this.#coordinator = new Coordinator(context, session)
     this.#context = context
-    this.#session = session
     this.#databases = new Map(Object.entries(databases) as [Name, JoinableDatabase][])
     this.#where = `databases ${this.#name}`
     this.#writes = new BackgroundTask(context, { where: this.#where, action: 'record decisions' })
@@ -89,7 +95,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /**
    * Calls `run` with one transaction per database, and commits all of them or none. Rejects with the error that `run`
-   * throws, with a database's error, or with the outcome `unknown` if the decision cannot be read from the store.
+   * throws, with a database's error, or with the outcome `unknown` if the decision cannot be read from the store
+   * or a prepared branch is missing.
    */
   transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
@@ -101,7 +108,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
-    const handle = await this.#coordinator.begin(await this.#loadStoreId())
+    const records = { ...(await this.#identify()) }
+    const handle = { ...(await this.#coordinator.begin(await this.#loadStoreId())), records }
     const { id } = handle
     const branches = new Map<Name, SqlBranch>()
     let result: Result
@@ -120,51 +128,76 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       await this.#rollBack(handle)
       throw failed.reason
     }
+    for (const [name, branch] of branches) records[name] = { ...records[name], receipt: branch.receipt?.() }
     await this.#decide(handle, version)
     // Delete the decision row only if every database has committed. Otherwise recovery needs it to finish the rest.
-    if (await this.#finish(id, 'commit')) this.#cleaner.remove(id)
+    if (await this.#finish(handle, 'commit')) this.#cleaner.remove(id)
     return result
   }
 
   /** Stops recovering the transactions of crashed processes. The databases stay open. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#recovery.close()
+    await this.#recovery[Symbol.asyncDispose]()
   }
 
   get #name(): string {
     return [...this.#databases.keys()].sort().join(',')
   }
 
-  #finish(id: string, action: 'commit' | 'rollback'): Promise<boolean> {
-    const where = this.#where
-    return finishAll(this.#databases, { id, action }, (database, err) =>
-      logOf(this.#context).warn(
-        { event: 'branch-unfinished', where, id, database, err },
-        `${where}: the ${action} of ${id} in ${database} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
-      ),
-    )
+  async #identify(): Promise<Transaction['records']> {
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    if (this.#identities !== undefined && nowMs < this.#identities.untilMs) return this.#identities.records
+    const entries = [...this.#databases].map(async ([name, { branches }]) => [
+      name,
+      { identity: await branches.identity?.() },
+    ])
+    this.#identities = {
+      records: Object.fromEntries(await Promise.all(entries)),
+      untilMs: nowMs + IDENTITY_MS,
+    }
+    return this.#identities.records
   }
 
-  #startRecovery(): Candidate {
+  /** Returns whether every branch was finished. Throws if a branch to commit is missing. */
+  async #finish({ id, records }: Transaction, action: 'commit' | 'rollback'): Promise<boolean> {
+    const where = this.#where
+    const results = await Promise.all(
+      [...this.#databases].map(async ([name, database]) => {
+        try {
+          const missing = await finishBranch(database, branchId(id, name), action, records[name]?.receipt)
+          return missing === undefined || missingBranchError(id, name, missing)
+        } catch (err) {
+          logOf(this.#context).warn(
+            { event: 'branch-unfinished', where, id, database: name, err },
+            `${where}: the ${action} of ${id} in ${name} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
+          )
+          return false
+        }
+      }),
+    )
+    for (const result of results) if (result instanceof DureError) throw result
+    return !results.includes(false)
+  }
+
+  /** Every process runs recovery. An election would need a name, and equal names do not imply equal databases. */
+  #startRecovery(): AsyncDisposable {
     const name = this.#name
     const task = new BackgroundTask(this.#context, {
       where: this.#where,
       action: 'finish pending transactions',
       worker: { kind: 'databases', name },
     })
-    const recover = ({ signal }: Claim) => this.#recover(task, signal)
-    const candidate = elect(this.#context, this.#session, `dure-databases/${name}`, recover, {}, task)
-    // On `dure.close`, resign from the recovery election without waiting for a running recovery pass. That is safe
-    // because any number of processes may run recovery concurrently.
-    const close = () => candidate.close({ timeoutMs: 0 })
-    const resigning = { close, [Symbol.asyncDispose]: close }
+    const stopped = new AbortController()
     const { closables } = monitorOf(this.#context)
-    closables.add(resigning)
-    void candidate.ended.finally(() => {
-      closables.delete(resigning)
+    const running = detached(() => this.#recover(task, stopped.signal)).finally(() => {
+      closables.delete(recovery)
       task.close()
     })
-    return candidate
+    // `dure.close` calls `close`, which does not wait for a running pass: another process can repeat it.
+    const close = async (): Promise<void> => stopped.abort()
+    const recovery: Closable = { close, [Symbol.asyncDispose]: () => close().then(() => running) }
+    closables.add(recovery)
+    return recovery
   }
 
   /** Returns the id of the store, which prefixes all transaction ids. Creates the id if the store has none yet. */
@@ -205,11 +238,11 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * Starts a timer that records the transaction in the store as `open` if preparing is slow. The returned function
    * stops the timer, and returns the version of that row.
    */
-  #recordWhenSlow({ id, lease }: TransactionHandle): () => Promise<Version> {
+  #recordWhenSlow({ id, lease }: Transaction): () => Promise<Version> {
     const { store, runtime } = this.#context
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
-      const recorded = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
+      const recorded = store.put(decisionKey(id), this.#decision('open', {}), { ifVersion: absent, lease })
       // If this write fails, assume that the row is absent. That is safe even if the write took effect: the commit
       // decision then fails its version check, and all databases roll back.
       version = recorded.then(
@@ -234,7 +267,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * coordinator's fencing row exists, and recovery aborts undecided transactions only after that row is gone, so the
    * two cannot conflict.
    */
-  async #decide(handle: TransactionHandle, version: Version): Promise<void> {
+  async #decide(handle: Transaction, version: Version): Promise<void> {
     const { store, runtime } = this.#context
     const sentAtMs = runtime.clock.monotonicMs()
     let cause: unknown
@@ -268,7 +301,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * result is `abort` only if the coordinator's fencing row still exists, and `sentAtMs` is too recent for a decision
    * row to have expired. Otherwise it is `unknown`.
    */
-  async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
+  async #resolveDecision(handle: Transaction, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context
     for (;;) {
       try {
@@ -293,18 +326,18 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   #decisionCommit(
-    { id, isCoordinatorAlive }: TransactionHandle,
+    { id, isCoordinatorAlive, records }: Transaction,
     version: Version,
     state: 'commit' | 'abort',
   ) {
     const key = decisionKey(id)
     const comparisons = [isCoordinatorAlive, { key, version }]
-    return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const
+    return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state, records) }] } as const
   }
 
   /** Rolls back a transaction that can no longer be committed. */
-  async #rollBack(handle: TransactionHandle): Promise<void> {
-    const isFinished = await this.#finish(handle.id, 'rollback')
+  async #rollBack(handle: Transaction): Promise<void> {
+    const isFinished = await this.#finish(handle, 'rollback')
     void this.#recordAbort(handle, isFinished)
   }
 
@@ -312,9 +345,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * Writes the abort decision to the store, so that recovery rolls the transaction back in databases that are
    * unreachable now or that finish preparing late.
    */
-  async #recordAbort({ id, lease }: TransactionHandle, isFinished: boolean): Promise<void> {
+  async #recordAbort({ id, lease, records }: Transaction, isFinished: boolean): Promise<void> {
     const { store } = this.#context
-    const row = this.#decision(isFinished ? 'undone' : 'abort')
+    const row = this.#decision(isFinished ? 'undone' : 'abort', records)
     // Stop retrying when the coordinator's lease is lost, because recovery then presumes an abort even without this
     // row.
     await this.#writes.retryUntilAborted(lease.signal, () =>
@@ -329,6 +362,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #recover(task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { store, runtime } = this.#context
     const onMalformed = logMalformed(this.#context, this.#where)
+    const where = this.#where
+    const onUnconfirmed = (database: string, err: unknown): void =>
+      logOf(this.#context).warnOnce(
+        { event: 'branch-unconfirmed', where, database },
+        `${where}: ${errorText(err)}`,
+      )
     let before = new Set<string>()
     while (!signal.aborted) {
       const seen = new Set<string>()
@@ -341,9 +380,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         errors.push(new DureError(code, `database ${database}: ${errorText(cause)}`, { cause }))
       }
       try {
-        await finishPending(store, this.#databases, { signal, isDue, onError, onMalformed })
+        await finishPending(store, this.#databases, { signal, isDue, onError, onUnconfirmed, onMalformed })
         before = seen
       } catch (error) {
+        if (hasCode(error, 'closed')) return
         errors.push(error)
         before = new Set([...before, ...seen])
       }
@@ -354,8 +394,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
   }
 
-  #decision(state: Decision['state']): Uint8Array {
+  #decision(state: Decision['state'], branches: Transaction['records']): Uint8Array {
     const atMs = this.#context.runtime.clock.wallMs()
-    return encodeDecision({ state, databases: [...this.#databases.keys()], atMs })
+    return encodeDecision({ state, databases: [...this.#databases.keys()], branches, atMs })
   }
 }

@@ -1,10 +1,11 @@
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { type OnMalformed, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import type { JoinableDatabase, MissingBranch } from '../../ports/sql/sql-database.ts'
 import {
   coordinatorKey,
   coordinatorOf,
@@ -14,6 +15,7 @@ import {
   inheritedNames,
   STORE_ID_KEY,
   tryDecodeDecision,
+  type UnfinishedDecision,
 } from './decision-rows.ts'
 
 /**
@@ -34,24 +36,38 @@ export const branchId = (id: string, database: string): string => `${id}/${datab
  */
 export type OnDatabaseError = (database: string, error: unknown) => void
 
-/** Commits or rolls back the branch in every database, and returns whether all of them succeeded. */
-export async function finishAll(
-  databases: Databases,
-  { id, action }: { readonly id: string; readonly action: 'commit' | 'rollback' },
-  onError: OnDatabaseError,
-): Promise<boolean> {
-  const ended = await Promise.all(
-    [...databases].map(async ([name, { branches }]) => {
-      try {
-        await branches.finish(branchId(id, name), action)
-        return true
-      } catch (error) {
-        onError(name, error)
-        return false
-      }
-    }),
+const transactionOf = (branch: string): string => branch.split('/')[0]!
+
+export function missingBranchError(id: string, database: string, missing: MissingBranch): DureError {
+  const found = `the transaction ${id} was decided to commit, but its branch in ${database}`
+  const message =
+    missing === 'vanished'
+      ? `${found} was rolled back by an administrator or lost in a failover: repair the data, then run dure database pending --forget ${id}`
+      : `${found} is gone, and the server cannot confirm that it committed: if there was a failover or a manual rollback, check the data`
+  return new DureError(missing === 'vanished' ? 'corrupt' : 'unavailable', message, { outcome: 'unknown' })
+}
+
+/** Commits or rolls back a branch. Returns why a branch to commit was missing. */
+export async function finishBranch(
+  { branches }: JoinableDatabase,
+  branch: string,
+  action: 'commit' | 'rollback',
+  receipt?: string,
+): Promise<MissingBranch | undefined> {
+  let missing: MissingBranch | undefined
+  await branches.finish(
+    branch,
+    action,
+    action === 'commit' ? { receipt, onMissing: (why) => (missing = why) } : undefined,
   )
-  return !ended.includes(false)
+  return missing
+}
+
+/** A database that has responded in this recovery pass. */
+interface Reachable {
+  readonly database: JoinableDatabase
+  readonly prepared: ReadonlySet<string>
+  identity?: Promise<string | undefined> | undefined
 }
 
 export interface FinishOptions extends CallOptions {
@@ -63,6 +79,8 @@ export interface FinishOptions extends CallOptions {
    */
   readonly inherited?: string | undefined
   readonly onError: OnDatabaseError
+  /** Called for a missing branch that may have been committed. By default `onError` is. */
+  readonly onUnconfirmed?: OnDatabaseError
   readonly onMalformed: OnMalformed
 }
 
@@ -74,47 +92,104 @@ export interface FinishOptions extends CallOptions {
 export async function finishPending(
   store: KeyValueStore,
   databases: Databases,
-  { isDue = () => true, inherited, onError, onMalformed, ...options }: FinishOptions,
+  { isDue = () => true, inherited, onError, onUnconfirmed = onError, onMalformed, ...options }: FinishOptions,
 ): Promise<void> {
   const storeId = inherited ?? (await readStoreId(store, options))
   if (storeId === undefined) return
-  const reachable = new Map(databases)
+  const reachable = new Map<string, Reachable>()
   // Roll back abandoned transactions first, because they still hold row locks. Transactions with a stored decision are
   // less urgent, since most have already finished in every database.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
-      const prepared = () =>
-        database.branches.prepared(`${storeId}-`).catch((error: unknown) => {
+      const prepared = async (): Promise<readonly string[]> => {
+        try {
+          const branches = await database.branches.prepared(`${storeId}-`)
+          reachable.set(name, { database, prepared: new Set(branches) })
+          return branches
+        } catch (error) {
           // Skip the failed database for the rest of this recovery pass, to avoid waiting for a timeout on every
           // transaction.
           reachable.delete(name)
           onError(name, error)
           return []
-        })
-      const abandoned = await findAbandoned(store, name, { prepared, options, onMalformed })
-      await forEachConcurrently(abandoned.values(), (id) =>
-        finishAll(new Map([[name, database]]), { id, action: 'rollback' }, onError),
+        }
+      }
+      const abandoned = await findAbandoned(store, { prepared, options, onMalformed })
+      await forEachConcurrently(abandoned.values(), ({ branch, action }) =>
+        database.branches.finish(branch, action).catch((error: unknown) => onError(name, error)),
       )
     }),
   )
+  const finish = async (id: string, decision: UnfinishedDecision, name: string): Promise<string[]> => {
+    if (decision.finished?.includes(name)) return [name]
+    try {
+      const { identity, receipt } = decision.branches?.[name] ?? {}
+      const branch = branchId(id, name)
+      // A decision of an earlier release has only names.
+      const isNamed = identity === undefined && decision.databases.every((each) => databases.has(each))
+      const found =
+        (await locate([...reachable.values()], branch, identity)) ??
+        (isNamed ? reachable.get(name) : undefined)
+      if (found === undefined) return []
+      const action = decision.state === 'commit' ? 'commit' : 'rollback'
+      const missing = await finishBranch(found.database, branch, action, receipt)
+      if (missing === 'vanished') throw missingBranchError(id, name, missing)
+      if (missing !== undefined) onUnconfirmed(name, missingBranchError(id, name, missing))
+      return [name]
+    } catch (error) {
+      onError(name, error)
+      return []
+    }
+  }
   await forEachConcurrently(
     decisions(store, options, onMalformed)[Symbol.asyncIterator](),
     async ({ id, version, decision }) => {
-      const { state } = decision
-      if (state === 'open' || !decision.databases.every((name) => databases.has(name))) return
-      if (!id.startsWith(`${storeId}-`) || !isDue(id)) return
-      const action = state === 'commit' ? 'commit' : 'rollback'
-      if (!(await finishAll(reachable, { id, action }, onError)) || reachable.size < databases.size) return
-      const done = encodeDecision({ ...decision, state: state === 'commit' ? 'done' : 'undone' })
+      const { state, databases: names } = decision
+      if (state === 'open' || !id.startsWith(`${storeId}-`) || !isDue(id)) return
+      const finished = (await Promise.all(names.map((name) => finish(id, decision, name)))).flat()
+      const isOver = finished.length === names.length
+      if (!isOver && finished.length === (decision.finished?.length ?? 0)) return
+      const endState = state === 'commit' ? 'done' : 'undone'
+      const row = encodeDecision({ ...decision, finished, state: isOver ? endState : state })
       await store
-        .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
+        .put(decisionKey(id), row, { ifVersion: version, ...(isOver && { ttlMs: DONE_TTL_MS }) })
         .catch((error: unknown) => {
-          // Ignore a failed version check: the coordinator has finished the transaction itself and deleted the decision
-          // row.
+          // Ignore a failed version check: the coordinator or another process has advanced the transaction meanwhile.
           if (!hasCode(error, 'comparison-failed')) throw error
         })
     },
   )
+}
+
+/** Finds the database that has a prepared branch, or else the one that had it. */
+async function locate(
+  reachable: readonly Reachable[],
+  branch: string,
+  identity: string | undefined,
+): Promise<Reachable | undefined> {
+  const holder = reachable.find(({ prepared }) => prepared.has(branch))
+  if (holder !== undefined || identity === undefined) return holder
+  for (const each of reachable) {
+    each.identity ??= each.database.branches.identity?.()
+    if ((await each.identity) === identity) return each
+  }
+  return undefined
+}
+
+/**
+ * Stops reporting a decided transaction whose branch recovery cannot find. The decision stays for `DONE_TTL_MS`, and
+ * applies to a branch that turns up in that time.
+ */
+export async function forgetPending(store: KeyValueStore, id: string, options: CallOptions): Promise<void> {
+  const { value, version } = await store.get(decisionKey(id), options)
+  const decision = value && tryDecodeDecision(id, value, rethrow)
+  if (decision?.state !== 'commit' && decision?.state !== 'abort')
+    throw new DureError(
+      'invalid',
+      `no decided transaction ${id} is pending: list them with dure database pending`,
+    )
+  const row = encodeDecision({ ...decision, state: decision.state === 'commit' ? 'done' : 'undone' })
+  await store.put(decisionKey(id), row, { ...options, ifVersion: version, ttlMs: DONE_TTL_MS })
 }
 
 async function readStoreId(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
@@ -140,20 +215,27 @@ async function forEachConcurrently<Item>(
   if (errors.length > 0) throw errors[0]
 }
 
-/** Lists the prepared branches that can no longer be committed, because their coordinator crashed or aborted them. */
+/** A prepared branch that neither a coordinator nor a pending commit decision will finish. */
+interface Abandoned {
+  readonly id: string
+  readonly branch: string
+  readonly action: 'commit' | 'rollback'
+}
+
 export async function listAbandoned(
   store: KeyValueStore,
   databases: Databases,
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
-): Promise<readonly { readonly id: string; readonly database: string }[]> {
+): Promise<readonly (Abandoned & { readonly database: string })[]> {
   const storeId = await store.get(STORE_ID_KEY, options)
   if (!storeId.exists) return []
-  const found: { readonly id: string; readonly database: string }[] = []
+  const found: (Abandoned & { readonly database: string })[] = []
   for (const [database, { branches }] of databases) {
     const prepared = () => branches.prepared(`${text(storeId.value)}-`)
-    const abandoned = await findAbandoned(store, database, { prepared, options, onMalformed })
-    for (const id of abandoned) found.push({ id, database })
+    // The databases of one MariaDB server list the same branches.
+    for (const each of await findAbandoned(store, { prepared, options, onMalformed }))
+      if (!found.some(({ branch }) => branch === each.branch)) found.push({ ...each, database })
   }
   return found
 }
@@ -165,38 +247,40 @@ interface Lookup {
 
 async function findAbandoned(
   store: KeyValueStore,
-  database: string,
   { prepared, ...lookup }: Lookup & { readonly prepared: () => Promise<readonly string[]> },
-): Promise<string[]> {
-  const suffix = branchId('', database)
-  const ids = (await prepared())
-    .filter((branch) => branch.endsWith(suffix))
-    .map((branch) => branch.slice(0, -suffix.length))
-  const abandoned: string[] = []
-  while (ids.length > 0)
-    abandoned.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
+): Promise<Abandoned[]> {
+  const branches = [...(await prepared())]
+  const abandoned: Abandoned[] = []
+  while (branches.length > 0)
+    abandoned.push(
+      ...(await filterAbandoned(store, branches.splice(0, limits.commitOperationsMax / 2), lookup)),
+    )
   // Keep only the transactions that are still prepared. A transaction that finished normally in the meantime has had
   // its decision row deleted, so it would otherwise look abandoned.
   const stillPrepared = new Set(abandoned.length === 0 ? [] : await prepared())
-  return abandoned.filter((id) => stillPrepared.has(branchId(id, database)))
+  return abandoned.filter(({ branch }) => stillPrepared.has(branch))
 }
 
 /**
- * Selects the transactions that can no longer commit, by reading their decision rows and their coordinators' leased
+ * Selects the abandoned branches, by reading their decision rows and their coordinators' leased
  * rows from one snapshot. A coordinator whose row is gone can no longer write a decision.
  */
 async function filterAbandoned(
   store: KeyValueStore,
-  ids: readonly string[],
+  branches: readonly string[],
   { options, onMalformed }: Lookup,
-): Promise<string[]> {
+): Promise<Abandoned[]> {
+  const ids = branches.map(transactionOf)
   const coordinators = [...new Set(ids.map(coordinatorOf))]
   const rows = await getMany(store, [...ids.map(decisionKey), ...coordinators.map(coordinatorKey)], options)
-  return ids.filter((id, i) => {
+  return ids.flatMap((id, i): Abandoned[] => {
+    const branch = branches[i]!
     const [coordinator, row] = [rows[ids.length + coordinators.indexOf(coordinatorOf(id))]!, rows[i]!]
-    if (!row.exists) return !coordinator.exists
+    if (!row.exists) return coordinator.exists ? [] : [{ id, branch, action: 'rollback' }]
     const state = tryDecodeDecision(id, row.value, onMalformed)?.state
-    return state === 'abort' || state === 'undone'
+    // An earlier release marks a transaction as done once any databases with the same names lack its branches.
+    if (state === 'done') return [{ id, branch, action: 'commit' }]
+    return state === 'abort' || state === 'undone' ? [{ id, branch, action: 'rollback' }] : []
   })
 }
 

@@ -3,7 +3,9 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { HeldConnections } from '../held-connections.ts'
+import { refuseInnerCommit } from '../inner-commit.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
+import { wordsOf } from './replicas/read-only-statement.ts'
 import { codeOf, rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
@@ -78,6 +80,15 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
   }
 
   return {
+    // XA transactions belong to the server, not to one of its databases.
+    identity: () =>
+      withConnection(async (connection) => {
+        const [row] = await runSql(
+          connection,
+          "select concat_ws('/', @@hostname, @@port, @@server_id) as identity",
+        )
+        return String(row!.identity)
+      }),
     async begin(id) {
       const connection = await (await pool()).getConnection().catch(rethrowTranslated)
       try {
@@ -93,7 +104,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
       started.catch(() => undefined)
       return branchOn(connection, id, started, { preparedHere: held, giveBack: releaseConnection })
     },
-    async finish(id, decision) {
+    async finish(id, decision, check) {
       const own = held.take(id)
       if (own !== undefined) {
         try {
@@ -112,7 +123,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
         } catch (error) {
           if (codeOf(error) === ONLY_READ) return
           if (codeOf(error) !== NOT_KNOWN) throw error
-          if (!(await idsOn(connection)).includes(id)) return
+          if (!(await idsOn(connection)).includes(id)) return check?.onMissing('unconfirmed')
           const message = `MariaDB: the connection that prepared ${id} is still open`
           throw new DureError('unavailable', message, { retryable: true })
         }
@@ -135,16 +146,21 @@ interface Connections {
   readonly giveBack: (connection: PoolConnection) => void
 }
 
+/** In MariaDB, `end` is no synonym of `commit`. */
+const statementWordsOf = (text: string): string[] => [...wordsOf(text)].filter((word) => word !== 'end')
+
 function branchOn(
   connection: PoolConnection,
   id: string,
   started: Promise<void>,
   { preparedHere, giveBack }: Connections,
 ): SqlBranch {
+  const guarded = refuseInnerCommit(transactionOn(connection, started), statementWordsOf)
   return {
-    sql: transactionOn(connection, started),
+    sql: guarded.sql,
     async prepare() {
       try {
+        guarded.check()
         await started
         // Send `xa end` and `xa prepare` as one compound statement, to save a round trip.
         await runSql(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)

@@ -10,9 +10,11 @@ import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts
 import type { SqlDatabase } from '../../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../../ports/sql/while-open.ts'
 import { checkPasswordIsEscaped } from '../../check-url.ts'
+import { refuseInnerCommit } from '../inner-commit.ts'
 import { checkOut } from './connection/check-out.ts'
 import { urlPool } from './connection/url-pool.ts'
 import { preparedBranches } from './prepared-branches.ts'
+import { wordsOf } from './replicas/read-only-statement.ts'
 import { isTransientServerError } from './server-errors.ts'
 
 const CONNECT_MS = 5_000
@@ -48,8 +50,10 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
       let isOpen = true
       try {
         await client.query('begin')
-        const result = await run(whileOpen(client as SqlTransaction, 'PostgreSQL', () => isOpen))
+        const guarded = refuseInnerCommit(client as SqlTransaction, wordsOf)
+        const result = await run(whileOpen(guarded.sql, 'PostgreSQL', () => isOpen))
         isOpen = false
+        guarded.check()
         // After a statement has failed, PostgreSQL answers a commit with a rollback and without an error.
         if ((await client.query('commit')).command === 'ROLLBACK') {
           throw new DureError(

@@ -1,11 +1,13 @@
 import type { EventEmitter } from 'node:events'
-import type { Pool, PoolClient } from 'pg'
+import type { Pool, PoolClient, QueryResult } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
-import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
+import type { MissingBranch, SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { HeldConnections } from '../held-connections.ts'
+import { refuseInnerCommit } from '../inner-commit.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
 import { type CheckedOutClient, checkOut, checkOutSpare } from './connection/check-out.ts'
 import { LazyTransaction } from './lazy-transaction.ts'
+import { wordsOf } from './replicas/read-only-statement.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
@@ -13,6 +15,13 @@ const NOT_PREPARED = '42704'
 const NOT_ALLOWED = '55000'
 /** `feature_not_supported`: the transaction has used NOTIFY, a temporary table or the like. */
 const NOT_SUPPORTED = '0A000'
+/** `in_failed_sql_transaction`: an earlier statement has failed. */
+const IN_FAILED_TRANSACTION = '25P02'
+/** `invalid_parameter_value`: the server has not reached this transaction ID, so a failover has lost it. */
+const IN_THE_FUTURE = '22023'
+/** `insufficient_privilege`. */
+const NO_PRIVILEGE = '42501'
+const STARTED = 'extract(epoch from pg_postmaster_start_time())::text'
 /**
  * The timeout for Dure's own two-phase commit queries, so that an unresponsive server does not block the caller.
  * Recovery checks that server's prepared transactions again later.
@@ -46,12 +55,39 @@ export function preparedBranches(
       throw error
     }
   }
+  /** Returns undefined if the transaction of this receipt has committed. */
+  const whyMissing = async (receipt: string | undefined): Promise<MissingBranch | undefined> => {
+    if (receipt === undefined) return 'unconfirmed'
+    const [xid, started] = receipt.split(' ')
+    try {
+      const query = withTimeout(`select txid_status($1) as status, ${STARTED} as started`, [xid])
+      const found = (await ask<{ status: string | null; started: string }>(query)).rows[0]!
+      if (found.status === 'aborted') return 'vanished'
+      // After a failover, the ID may belong to another transaction.
+      return found.status === 'committed' && found.started === started ? undefined : 'unconfirmed'
+    } catch (error) {
+      return (error as { code?: string }).code === IN_THE_FUTURE ? 'vanished' : refused(error)
+    }
+  }
   return {
+    async identity() {
+      const on = (server: string) =>
+        ask<{ identity: string }>(
+          withTimeout(
+            `select concat(${server}, '/', oid) as identity from pg_database where datname = current_database()`,
+          ),
+        )
+      const { rows } = await on('(pg_control_system()).system_identifier').catch(
+        (error: { code?: string }) =>
+          error.code === NO_PRIVILEGE ? on("inet_server_addr(), ':', inet_server_port()") : refused(error),
+      )
+      return rows[0]!.identity
+    },
     async begin(id) {
       const own = await checkOut(await pool()).catch(refused)
       return branchOn(own, id, refused, preparedHere)
     },
-    async finish(id, decision) {
+    async finish(id, decision, check) {
       const query = withTimeout(`${decision} prepared '${id}'`)
       const own = preparedHere.take(id)
       if (own !== undefined) {
@@ -62,8 +98,10 @@ export function preparedBranches(
         own.release(!isFinished)
         if (isFinished) return
       }
-      await ask(query).catch((error: { code?: string }) => {
+      await ask(query).catch(async (error: { code?: string }) => {
         if (error.code !== NOT_PREPARED) refused(error)
+        const missing = check && (await whyMissing(check.receipt))
+        if (missing !== undefined) check?.onMissing(missing)
       })
     },
     async prepared(beginning) {
@@ -94,15 +132,27 @@ function branchOn(
 ): SqlBranch {
   const { client, release } = own
   const transaction = new LazyTransaction(client, refused)
+  const guarded = refuseInnerCommit(transaction.sql, wordsOf)
+  let receipt: string | undefined
   return {
-    sql: transaction.sql,
+    sql: guarded.sql,
+    receipt: () => receipt,
     async prepare() {
       try {
+        guarded.check()
         await transaction.begun()
-        const { command } = await client.query(withTimeout(`prepare transaction '${id}'`))
-        if (command === 'PREPARE') return preparedHere.keep(id, own)
+        const text = `select concat(txid_current(), ' ', ${STARTED}) as receipt; prepare transaction '${id}'`
+        const results: unknown = await client.query(withTimeout(text))
+        receipt = (results as QueryResult[])[0]!.rows[0].receipt
+        preparedHere.keep(id, own)
       } catch (error) {
         release(true)
+        if ((error as { code?: string }).code === IN_FAILED_TRANSACTION) {
+          throw new DureError(
+            'aborted',
+            'PostgreSQL rolled the transaction back, because a statement failed and its error was caught',
+          )
+        }
         if ((error as { code?: string }).code === NOT_SUPPORTED) throw notPreparableError(error)
         if ((error as { code?: string }).code !== NOT_ALLOWED) refused(error)
         const advice = 'set max_prepared_transactions to the number of connections, and restart the server'
@@ -114,12 +164,6 @@ function branchOn(
           },
         )
       }
-      release()
-      // A statement failed, and the caller's function caught the error and continued.
-      throw new DureError(
-        'aborted',
-        'PostgreSQL rolled the transaction back, because a statement failed and its error was caught',
-      )
     },
     async rollback() {
       try {
