@@ -115,6 +115,14 @@ test.for([
     }),
 )
 
+test('the alternative to a hung participant gets its turn in a short reservation', () =>
+  withParticipants(async (scene) => {
+    await scene.dure.reserve('o-1', (parts) => parts.try(HUNG).catch(() => parts.try(GOOD)), {
+      timeoutMs: 5_000,
+    })
+    expect(countOf(scene, `confirm ${GOOD}`)).toBe(1)
+  }))
+
 test('a try without an alternative waits for a participant that restarts', () =>
   withParticipants(async (scene) => {
     await scene.dure.reserve('o-1', (parts) => parts.try(RESTARTING))

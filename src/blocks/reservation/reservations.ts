@@ -175,7 +175,8 @@ export class Reservations {
       const startMs = this.#nowMs()
       await this.#try(branch, holdKey(run.id, place), {
         untilMs,
-        tryUntilMs: startMs + (timeoutMs ?? Infinity),
+        // A hung participant must leave time for its alternative.
+        tryUntilMs: startMs + (timeoutMs ?? (chain.hasCatch ? (untilMs - startMs) / 2 : Infinity)),
         givesUp: (atMs) =>
           isOver.signal.aborted || (chain.hasCatch && atMs > startMs + (timeoutMs ?? caughtTryMs)),
         onUnreached: () => unreached.push(place),

@@ -43,8 +43,22 @@ export async function requestContent(
   return hash.digest('hex')
 }
 
-/** Hashes plain data. Class instances, such as connections, are left out, because their state differs on a retry. */
-export function dataContent(data: unknown): string {
+const omittedOfRequest = new WeakMap<DeriveKey, Map<string, readonly unknown[]>>()
+
+/** The key of a guarded call. `onAmbiguous` is called if only class instances distinguish it from an earlier call. */
+export function keyOfCall(deriveKey: DeriveKey, data: unknown, onAmbiguous: () => void): string {
+  const omitted: unknown[] = []
+  const content = dataContent(data, omitted)
+  if (omitted.length > 0) {
+    const earlier = omittedOfRequest.get(deriveKey) ?? new Map<string, readonly unknown[]>()
+    if (earlier.get(content)?.some((instance, i) => instance !== omitted[i])) onAmbiguous()
+    omittedOfRequest.set(deriveKey, earlier.set(content, omitted))
+  }
+  return deriveKey(content)
+}
+
+/** Hashes plain data. Class instances, such as connections, are omitted, because their state differs on a retry. */
+export function dataContent(data: unknown, omitted: unknown[] = []): string {
   const seen = new Set<unknown>()
   const plain = (value: unknown): unknown => {
     if (Object(value) !== value || value instanceof URLSearchParams) return String(value)
@@ -53,6 +67,7 @@ export function dataContent(data: unknown): string {
     const fields = value instanceof Map || value instanceof Set ? [...value] : (value as object)
     const isPlain =
       Array.isArray(fields) || (Object.getPrototypeOf(value)?.constructor?.name ?? 'Object') === 'Object'
+    if (!isPlain) omitted.push(value)
     if (!isPlain || seen.has(value)) return null
     seen.add(value)
     return Object.entries(fields).map(([name, field]) => [name, plain(field)])

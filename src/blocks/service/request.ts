@@ -32,8 +32,8 @@ export interface OutgoingRequest {
 }
 
 const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'])
-/** Generators that were given as a body. `fetch` refuses a used stream, but would send a used generator as empty. */
-const usedGenerators = new WeakSet<object>()
+/** Async iterables that were given as a body. `fetch` refuses a used stream, but would send a used iterable as empty. */
+const usedIterables = new WeakSet<object>()
 
 /** Normalizes the arguments of `fetch`. `deriveKey` derives an idempotency key from the enclosing call. */
 export async function readRequest(
@@ -52,10 +52,13 @@ export async function readRequest(
   const body =
     copyBody(init.body) ??
     (isRequest && input.body !== null ? new Uint8Array(await input.arrayBuffer()) : undefined)
-  if (isStream(body) && 'next' in body) {
-    if (usedGenerators.has(body))
-      refuseArgument('body is a generator that was already used', 'create a new one for each call')
-    usedGenerators.add(body)
+  if (isStream(body) && !('getReader' in body || 'pipe' in body)) {
+    if (usedIterables.has(body))
+      refuseArgument(
+        'body is a generator or another async iterable that was already used',
+        'create a new one for each call',
+      )
+    usedIterables.add(body)
   }
   const signal = init.signal ?? (isRequest ? input.signal : undefined)
   const key = scopedKey('service', idempotencyKey) ?? sentHeaders.get(headers.idempotencyKey) ?? undefined

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { sleep as sleepUnlessAborted } from '../core/block-context.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
-import { currentCall } from './call-context.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { CallContext, currentCall } from './call-context.ts'
+import { keysOfRequest } from './derived-keys.ts'
 import { ResiliencePolicy } from './resilience-policy.ts'
 
 test('successes that take longer than restMs close the breaker under steady traffic', () =>
@@ -96,4 +98,32 @@ test('an error for which isFailure throws counts as a failure', () =>
     const policy = new ResiliencePolicy(runtime, () => Promise.reject(error), { callsMin: 1, isFailure })
     expect(await policy.call([])).toEqual({ error, kind: 'failure' })
     expect(await policy.call([])).toMatchObject({ kind: 'refused' })
+  }))
+
+test('callers whose deadlines are shorter than a healthy call do not open the breaker', () =>
+  inVirtualTime(async ({ runtime, sleep }) => {
+    const policy = new ResiliencePolicy(runtime, () => sleep(300), {})
+    await policy.call([])
+    const request = new CallContext(runtime.clock, {
+      deadlineMs: runtime.clock.monotonicMs() + 100,
+      isRetried: false,
+    })
+    await request.run(() => Promise.all(Array.from({ length: 25 }, () => policy.call([]))))
+    expect(await policy.call([])).toEqual({ value: undefined })
+  }))
+
+test('calls that only class instances distinguish are reported', () =>
+  inVirtualTime(async ({ runtime }) => {
+    const logger = recordingLogger()
+    const policy = new ResiliencePolicy({ ...runtime, logger }, (..._: unknown[]) => 1, {})
+    class Order {}
+    const request = new CallContext(runtime.clock, {
+      deadlineMs: Infinity,
+      isRetried: false,
+      deriveKey: keysOfRequest('k'),
+    })
+    for (const id of [1, 2]) await request.run(() => policy.call([new Order(), id]))
+    expect(logger.events()).toEqual([])
+    await request.run(() => policy.call([new Order(), 2]))
+    expect(logger.events()).toEqual(['ambiguous-key'])
   }))

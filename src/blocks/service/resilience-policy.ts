@@ -7,11 +7,11 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockRuntime, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { callHook, reportTrouble } from '../core/monitor.ts'
+import { callHook, logOf, reportTrouble } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
-import { dataContent, keysOfAttempts } from './derived-keys.ts'
+import { keyOfCall, keysOfAttempts } from './derived-keys.ts'
 import { Breaker, type BreakerOptions, type BreakerState, type CallOutcome } from './policy/breaker.ts'
 import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
@@ -97,6 +97,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
   /** The number of functions that have timed out, and still hold their concurrency slots. */
   #overrunning = 0
   #lastSuccessMs = Number.NEGATIVE_INFINITY
+  #lastSuccessTookMs = 0
   /** Whether a call has had its whole time without returning, and no call has succeeded since it started. */
   #isHanging = false
 
@@ -127,9 +128,11 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
     if (!this.#breaker.wouldAdmit(nowMs)) return { error: this.#breakerOpenError(), kind: 'refused' }
     const outer = currentContext()
     const deadlineMs = nowMs + this.#timeoutMs
-    const idempotencyKey = outer?.deriveKey?.(
-      dataContent([this.#options.name || this.#run.name || String(this.#run), args]),
-    )
+    const idempotencyKey =
+      outer?.deriveKey &&
+      keyOfCall(outer.deriveKey, [this.#options.name || this.#run.name || String(this.#run), args], () =>
+        this.#warnOfAmbiguousKey(),
+      )
     const attemptKeys = outer?.deriveKey && keysOfAttempts(outer.deriveKey)
     let hasReturned = false
     const hasEnded = (): boolean => hasReturned
@@ -214,15 +217,25 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
     const during = this.#breaker.state
     const nowMs = clock.monotonicMs()
     let verdict: CallOutcome = 'error' in outcome && outcome.kind === 'failure' ? 'failure' : 'success'
+    // The caller's deadline left less time than the dependency needed when it was healthy.
+    const wasRushed = context.isExpired && context.deadlineMs - startMs < this.#lastSuccessTookMs
     if (verdict === 'success') {
+      this.#lastSuccessTookMs = nowMs - startMs
       this.#lastSuccessMs = nowMs
       this.#isHanging = false
-    } else if (context.isCutShort && !this.#isHanging) verdict = 'aborted'
+    } else if ((context.isCutShort || wasRushed) && !this.#isHanging) verdict = 'aborted'
     else if (context.isExpired && this.#lastSuccessMs <= startMs) this.#isHanging = true
     this.#breaker.leave(permit, nowMs, verdict)
     this.#bulkhead.record(nowMs, startMs, verdict)
     if (during !== this.#breaker.state) this.#reportBreakerState()
     return outcome
+  }
+
+  #warnOfAmbiguousKey(): void {
+    logOf({ runtime: this.#runtime }).warnOnce(
+      { event: 'ambiguous-key', where: this.#name },
+      `${this.#name}: two calls in one request differ only in class instances, so currentCall().idempotencyKey follows their order: also pass a plain argument, such as an id`,
+    )
   }
 
   #isFailure(error: unknown): Promise<boolean | undefined> {

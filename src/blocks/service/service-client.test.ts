@@ -3,8 +3,8 @@ import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { CallContext, currentCall } from './call-context.ts'
 import { dataContent, keysOfRequest } from './derived-keys.ts'
-import { readRequest } from './request.ts'
 import { Breaker } from './policy/breaker.ts'
+import { readRequest } from './request.ts'
 import { ResiliencePolicy } from './resilience-policy.ts'
 import type { Service } from './service.ts'
 
@@ -112,8 +112,8 @@ test.for(['string', 'blob', 'query', 'form', 'multipart request'] as const)(
 
 test('the content of arguments includes dates, URLs, maps, sets and bytes', () => {
   const of = (n: number) =>
-    [new Date(n), new URL(`http://s/${n}`), new Map([[0, n]]), new Set([n]), Uint8Array.of(n)].map(
-      dataContent,
+    [new Date(n), new URL(`http://s/${n}`), new Map([[0, n]]), new Set([n]), Uint8Array.of(n)].map((value) =>
+      dataContent(value),
     )
   expect(of(1)).toEqual(of(1))
   expect(new Set([...of(1), ...of(2)]).size).toBe(10)
@@ -326,4 +326,10 @@ test('the timeout of a hedge does not count against a slow but healthy instance'
 
 test('URLSearchParams are part of the content of a guarded call', () => {
   expect(dataContent(new URLSearchParams('id=1'))).not.toBe(dataContent(new URLSearchParams('id=2')))
+})
+
+test('any async iterable is refused as the body of a second call', async () => {
+  const init = post({ async *[Symbol.asyncIterator]() {} } as never)
+  await readRequest('s', '/', init, undefined)
+  await expect(readRequest('s', '/', init, undefined)).rejects.toThrow('already used')
 })
