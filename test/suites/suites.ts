@@ -182,6 +182,13 @@ const chaos: Suite = {
   env: { DURE_KILL_ROUNDS: '10', DURE_SHOP_CHAOS: '60', DURE_OPERATIONS_SECONDS: '60' },
 }
 
+/** Generated cross-shard queries against one database. The `engines` suite runs the first 30 seeds. */
+const shardSearch: Suite = {
+  name: 'shard-search',
+  paths: ['test/engines/shards/search.test.ts'],
+  env: { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1', DURE_SEED: '1-1000' },
+}
+
 /** Three brokers with SASL and TLS. It also needs `openssl`. */
 const kafkaCluster: Suite = {
   name: 'kafka-cluster',
@@ -206,6 +213,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     chaos,
     deployment,
     mysql,
+    shardSearch,
     kafkaCluster,
     stacks,
     installMethods,

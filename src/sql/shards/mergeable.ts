@@ -1,5 +1,5 @@
 import { refuseMerge } from './refuse-merge.ts'
-import { hasShardedSource } from './row-source.ts'
+import { RowSources, refuseCopies } from './row-source.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
 import type { ShardResult } from './shard-result.ts'
 
@@ -83,6 +83,8 @@ export interface MergePlan {
    * be merged exactly.
    */
   readonly divides?: boolean
+  /** The names from which a grouped value may get its collation. */
+  readonly collatable?: Words
 }
 
 const PLANS_MAX = 1_000
@@ -159,18 +161,12 @@ function checkSource(
   tables: ShardTables | undefined,
 ): void {
   const ways = Object.values(combine ?? {})
-  const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
-  if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
+  if (new RowSources(tables, fold).isSharded(words)) return
   // The query does not read from a sharded table, so the shards return duplicates. That is harmless for `distinct`,
   // `min` and `max`, if there is no join or subquery that could make the rows differ between shards.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
-  refuseMerge(
-    'its rows do not all come from a sharded table, so every shard would return its own copy of them',
-    words.includes('exists')
-      ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
-      : 'select from a spread table, ask one shard with on(id), or ask every shard with each',
-  )
+  refuseCopies(false)
 }
 
 function planOf(
@@ -214,6 +210,8 @@ function planOf(
   if (combine === undefined && (groups !== undefined || isDistinct)) {
     refuseLocal(isDistinct ? 'distinct' : 'group', 'pass combine, which merges equal rows')
   }
+  if (combine !== undefined && groups === undefined && !isDistinct && !hasAggregates)
+    refuseMerge('combine would merge equal rows, but the statement keeps them', 'select distinct')
   if (isDistinct && hasAggregates) refuseLocal('distinct', 'remove it')
   const hidden = groups?.find((term) => columnOf(term) === undefined)
   if (hidden !== undefined)
