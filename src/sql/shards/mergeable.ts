@@ -1,5 +1,5 @@
 import { refuseMerge } from './refuse-merge.ts'
-import { RowSources, refuseCopies } from './row-source.ts'
+import { isUnlinked, type Reference, RowSources, refuseCopies } from './row-source.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
 import type { ShardResult } from './shard-result.ts'
 
@@ -107,18 +107,34 @@ interface KnownPlan {
  * Rejects a statement whose per-shard results may not merge into the correct overall result. Returns a plan for each
  * shard's result.
  */
-export function checkMergeable(
+export async function checkMergeable(
   results: readonly ShardResult[],
   options: MergeOptions,
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
+  readReferences: () => Promise<readonly Reference[]>,
+): Promise<readonly MergePlan[]> {
+  const plansWith = (references: readonly Reference[]) =>
+    checkEach(results, (result) => checkResult(result, options, aggregates, grammar, tables, references))
+  try {
+    return plansWith([])
+  } catch (error) {
+    // Most statements need no foreign keys, and a plan that does is cached.
+    if (!isUnlinked(error)) throw error
+    return plansWith(await readReferences())
+  }
+}
+
+function checkEach(
+  results: readonly ShardResult[],
+  check: (result: ShardResult) => MergePlan,
 ): readonly MergePlan[] {
   const first = results[0]!
-  const plan = checkResult(first, options, aggregates, grammar, tables)
+  const plan = check(first)
   return results.map((result) => {
     const isSame = result.text === first.text && result.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkResult(result, options, aggregates, grammar, tables)
+    return isSame ? plan : check(result)
   })
 }
 
@@ -128,6 +144,7 @@ function checkResult(
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
+  references: readonly Reference[],
 ): MergePlan {
   const combining = combine && JSON.stringify(combine)
   const plans = plansByAggregates.get(aggregates) ?? new Map<string, KnownPlan>()
@@ -141,7 +158,7 @@ function checkResult(
   ) {
     const names = fields.map(({ name }) => name)
     const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => aggregates.has(name), grammar)
-    checkSource([...grammar.wordsOf(text)], combine, grammar, tables)
+    checkSource([...grammar.wordsOf(text)], combine, new RowSources(tables, references, grammar.fold))
     if (plans.size >= PLANS_MAX) plans.clear()
     plansByAggregates.set(aggregates, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
   }
@@ -154,14 +171,9 @@ function checkResult(
  * Rejects a cross-shard query that can return rows that do not come from a sharded table. Every shard would return
  * those rows, so the merged result would have duplicates.
  */
-function checkSource(
-  words: Words,
-  combine: MergeOptions['combine'],
-  { fold }: Grammar,
-  tables: ShardTables | undefined,
-): void {
+function checkSource(words: Words, combine: MergeOptions['combine'], sources: RowSources): void {
   const ways = Object.values(combine ?? {})
-  if (new RowSources(tables, fold).isSharded(words)) return
+  if (sources.isSharded(words)) return
   // The query does not read from a sharded table, so the shards return duplicates. That is harmless for `distinct`,
   // `min` and `max`, if there is no join or subquery that could make the rows differ between shards.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')

@@ -11,6 +11,8 @@ const NOT_A_COLUMN = /^(\d+$|[^\w"\u0080-\uffff]|(and|or|not|is|null|in|like|bet
 /** A table, function or subquery in a `from` clause. */
 interface Source {
   readonly alias: string
+  /** The table's name, if the source is one and its columns are not renamed. */
+  readonly table?: string | undefined
   /** Whether each of its rows is produced by exactly one shard. */
   readonly isSharded: boolean
   /** The columns that hold the shard key. Undefined for a source that `rebalance` has not described. */
@@ -19,6 +21,15 @@ interface Source {
 type Sources = readonly Source[]
 /** Two sources whose joined rows are on one shard. */
 type Link = readonly [Source, Source]
+
+/** A foreign key of one column. Each shard enforces it, so a row and its parent are on the same shard. */
+export type Reference = Readonly<Record<'child' | 'own' | 'parent' | 'other', string>>
+
+/** A column name, and the sources that it may belong to. An expression has none. */
+interface Column {
+  readonly name: string
+  readonly candidates: Sources
+}
 
 interface Scope {
   /** The common table expressions. */
@@ -31,9 +42,15 @@ interface Scope {
 export class RowSources {
   readonly #fold: (name: string) => string
   readonly #keys: ReadonlyMap<string, string | null>
+  readonly #references: readonly Reference[]
 
   /** `tables` is the argument of the last `rebalance`. An unlisted table counts as sharded. */
-  constructor(tables: ShardTables | undefined, fold: (name: string) => string) {
+  constructor(
+    tables: ShardTables | undefined,
+    references: readonly Reference[],
+    fold: (name: string) => string,
+  ) {
+    this.#references = references
     this.#fold = fold
     this.#keys = new Map(Object.entries(tables ?? {}).map(([name, key]) => [this.#plain(name), key]))
   }
@@ -65,7 +82,7 @@ export class RowSources {
     links.push(...this.#links(where, sources, outer))
     const scope = { named, outer: [...sources, ...outer] }
     const semiJoins = conjunctsOf(where)
-      .filter((term) => term.at(-2) === 'in' && this.#keyOwner(term.slice(0, -2), sources, outer))
+      .filter((term) => term.at(-2) === 'in' && keyOwner(this.#column(term.slice(0, -2), sources, outer)))
       .map((term) => term.at(-1)!)
     for (const clause of Object.values(clauses)) this.#checkSubqueries(clause!, scope, semiJoins)
 
@@ -78,7 +95,7 @@ export class RowSources {
         return sharded.flatMap(({ alias, keys = [] }) =>
           term.length === 1 || alias === this.#plain(term[0]) ? keys : [],
         )
-      return this.#keyOwner(withoutAlias(term), sources, []) ? [this.#plain(term.at(-1))] : []
+      return keyOwner(this.#column(withoutAlias(term), sources)) ? [this.#plain(term.at(-1))] : []
     })
     return { alias: sharded[0]!.alias, isSharded: true, keys: sources.some(isUndeclared) ? undefined : keys }
   }
@@ -124,9 +141,7 @@ export class RowSources {
           ? right.flatMap(({ keys = [] }) => keys)
           : part.includes('using') && [...condition[0]!]
         const found = shared
-          ? shared.flatMap((name) =>
-              linkOf(this.#keyOwner([name], left, []), this.#keyOwner([name], right, [])),
-            )
+          ? shared.flatMap((name) => this.#equate(this.#column([name], left), this.#column([name], right)))
           : this.#links(condition, both, [])
         const sides: (readonly [kept: Sources, padded: Sources])[] = []
         if (kinds.includes('left') || kinds.includes('full')) sides.push([left, right])
@@ -167,37 +182,48 @@ export class RowSources {
     }
     const common = isQualified ? undefined : scope.named.get(alias)
     const qualified = `${this.#plain(first)}.${alias}`
-    const key =
-      first === 'dual' ? null : this.#keys.get(isQualified && this.#keys.has(qualified) ? qualified : alias)
+    const table = isQualified && this.#keys.has(qualified) ? qualified : alias
+    const key = first === 'dual' ? null : this.#keys.get(table)
     const keys = key === null ? [] : key === undefined ? undefined : [this.#fold(key)]
-    return [this.#aliased({ isSharded: key !== null, keys, ...common, alias }, after)]
+    return [this.#aliased({ ...(common ?? { isSharded: key !== null, keys, table }), alias }, after)]
   }
 
   #aliased(source: Source, nodes: Nodes): Source {
     const [alias, columns] = nodes[0] === 'as' ? nodes.slice(1) : nodes
     if (alias === undefined || is(columns, /^(index|key)$/)) return source
     // A column list renames the columns by position, which hides the shard key.
-    return {
-      ...source,
-      alias: this.#plain(alias),
-      keys: Array.isArray(columns) ? source.keys && [] : source.keys,
-    }
+    const renamed = Array.isArray(columns) && { table: undefined, keys: source.keys && [] }
+    return { ...source, ...renamed, alias: this.#plain(alias) }
   }
 
   #links(condition: Nodes, sources: Sources, outer: Sources): readonly Link[] {
     return conjunctsOf(condition).flatMap((term) => {
-      const sides = split(term, /^=$/).map((side) => this.#keyOwner(side, sources, outer))
-      return sides.length === 2 ? linkOf(sides[0], sides[1]) : []
+      const [left = [], right, more] = split(term, /^=$/)
+      if (right === undefined || more !== undefined) return []
+      return this.#equate(this.#column(left, sources, outer), this.#column(right, sources, outer))
     })
   }
 
-  /** The source whose shard key this term is. An outer key must be qualified, because an inner column may hide it. */
-  #keyOwner(term: Nodes, sources: Sources, outer: Sources): Source | undefined {
-    const hasKey = ({ keys }: Source) => keys?.includes(this.#plain(term.at(-1)))
-    if (term.length === 1) return sources.find(hasKey)
-    if (!term.every((node, i) => i % 2 === 0 || node === '.')) return undefined
+  #equate(left: Column, right: Column): readonly Link[] {
+    const owner = ({ name, candidates }: Column, table: string, column: string) =>
+      candidates.find(
+        (source) => source.isSharded && source.table === this.#plain(table) && name === this.#fold(column),
+      )
+    return this.#references
+      .flatMap(({ child, own, parent, other }) => [
+        ...linkOf(owner(left, child, own), owner(right, parent, other)),
+        ...linkOf(owner(right, child, own), owner(left, parent, other)),
+      ])
+      .concat(linkOf(keyOwner(left), keyOwner(right)))
+  }
+
+  /** A column of an outer query must be qualified, because an inner column may hide it. */
+  #column(term: Nodes, sources: Sources, outer: Sources = []): Column {
+    const name = this.#plain(term.at(-1))
+    if (term.length === 1) return { name, candidates: sources }
+    const isQualified = term.every((node, i) => i % 2 === 0 || node === '.')
     const source = [...sources, ...outer].find(({ alias }) => alias === this.#plain(term.at(-3)))
-    return source && hasKey(source) ? source : undefined
+    return { name, candidates: isQualified && source ? [source] : [] }
   }
 
   /**
@@ -226,6 +252,8 @@ export class RowSources {
 }
 
 const withoutAlias = (term: Nodes): Nodes => (term.at(-2) === 'as' ? term.slice(0, -2) : term)
+const keyOwner = ({ name, candidates }: Column): Source | undefined =>
+  candidates.find(({ keys }) => keys?.includes(name))
 const isUndeclared = ({ keys }: Source): boolean => keys === undefined
 const linkOf = (one: Source | undefined, other: Source | undefined): Link[] =>
   one && other ? [[one, other]] : []
@@ -252,9 +280,12 @@ function linkOuterJoin(padded: Sources, both: Sources, found: readonly Link[], l
   else if (!both.some(isUndeclared)) refuseUnlinked(padded[0]!.alias)
 }
 
+const UNLINKED = 'is not joined by its shard key or a foreign key'
+export const isUnlinked = (error: unknown): boolean => (error as Error).message.includes(UNLINKED)
+
 function refuseUnlinked(alias: string): never {
   refuseMerge(
-    `${alias} is not joined by its shard key, so its matching rows may be on another shard`,
+    `${alias} ${UNLINKED}, so its matching rows may be on another shard`,
     'add an equality of the shard keys to the join or subquery, as in "and o.customer = c.id"',
   )
 }
@@ -264,6 +295,6 @@ export function refuseCopies(hasExists: boolean): never {
     'its rows do not all come from a sharded table, so every shard would return its own copy of them',
     hasExists
       ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
-      : 'select from a sharded table, ask one shard with on(id), or ask every shard with each',
+      : 'select from a sharded table, aggregate only its qualified columns after an outer join, ask one shard with on(id), or ask every shard with each',
   )
 }

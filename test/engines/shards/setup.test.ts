@@ -118,6 +118,20 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await expectReachable(shop)
     })
 
+    test('search joins sharded tables along a foreign key', async () => {
+      await b.query(`${SCHEMA}; ${PRODUCTS}`)
+      for (const each of [a, b]) {
+        await each.query(`create table carts (id int primary key, customer int);
+          create table items (cart int, customer int, foreign key (cart) references carts (id));
+          insert into carts select customer + 1, customer from orders; insert into items select * from carts`)
+      }
+      await using shop = open()
+      await shop.rebalance({ ...tables, carts: 'customer', items: 'customer' })
+      const join = 'select id from carts c join items on cart ='
+      expect(await shop.search(`${join} c.id`)).toHaveLength(IDS.length)
+      await expect(shop.search(`${join} c.customer`)).rejects.toThrow('items is not joined')
+    })
+
     if (!isPostgres) return
     test('rebalance refuses rows that refer to large objects', async () => {
       await b.query(`${SCHEMA}; ${PRODUCTS}`)

@@ -28,7 +28,7 @@ import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readIdentity, readState } from './shard-schema.ts'
-import { countRows } from './sharded-tables.ts'
+import { countRows, readReferences } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
 
 export interface ShardedMariadbOptions
@@ -155,7 +155,9 @@ export class ShardedMariadb implements AsyncDisposable {
   ): Promise<object[]> {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
-    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables)
+    const plans = await checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables, () =>
+      this.#onPrimary(asked[0]!.shard, async (connection) => readReferences(await sqlRunner(connection))),
+    )
     for (let i = 0; i < plans.length; i++) {
       const { grouped } = plans[i]!
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)

@@ -1,5 +1,6 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
+import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 
@@ -164,4 +165,15 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
     if (row !== undefined) counts.set(name!, Number(row.count))
   }
   return counts
+}
+
+/** The foreign keys that refer to one unique column. */
+export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
+  const rows: readonly object[] =
+    await runSql(`select table_name as child, column_name as own, referenced_table_name as parent, referenced_column_name as other
+    from information_schema.key_column_usage where table_schema = database() and referenced_table_schema = database()
+    group by table_name, constraint_name having count(*) = 1 and (parent, other) in (
+      select table_name, min(column_name) from information_schema.statistics where table_schema = database() and not non_unique
+      group by table_name, index_name having count(*) = 1)`)
+  return rows as readonly Reference[]
 }

@@ -40,7 +40,7 @@ import {
   readState,
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
-import { countRows } from './sharded-tables.ts'
+import { countRows, readReferences } from './sharded-tables.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** The shards by name, each a URL or a primary with replicas. Names must not change. */
@@ -142,7 +142,9 @@ export class ShardedDatabase implements AsyncDisposable {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
     const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
-    const plans = checkMergeable(asked, options, aggregates, postgresGrammar, tables)
+    const plans = await checkMergeable(asked, options, aggregates, postgresGrammar, tables, () =>
+      this.#onPrimary(asked[0]!.shard, (client) => readReferences(sqlRunner(client))),
+    )
     const { combine } = options
     for (const plan of new Set(plans)) {
       const { shard, fields } = asked[plans.indexOf(plan)]!

@@ -1,4 +1,5 @@
 import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
+import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 import type { RunSql } from './move-session.ts'
@@ -142,4 +143,13 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
     counts.set(name!, Number(count ?? (await runSql(counting))[0]!.count))
   }
   return counts
+}
+
+/** The foreign keys that refer to one unique column. */
+export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
+  const rows: readonly object[] =
+    await runSql(`select conrelid::regclass as child, c.attname as own, confrelid::regclass as parent, p.attname as other
+    from pg_constraint join pg_attribute c on c.attrelid = conrelid and conkey = array[c.attnum]
+    join pg_attribute p on p.attrelid = confrelid and confkey = array[p.attnum] where contype = 'f' and convalidated`)
+  return rows as readonly Reference[]
 }
