@@ -177,7 +177,8 @@ export class ShardRouter {
       const { check, countRows } = this.#dialect
       for (const move of moves) {
         await check(movingOf(move))
-        if (!stored.map.slots.includes(move.to))
+        // Only a shard that has never owned a slot is new.
+        if ((stored.map.changedAt[move.to] ?? 0) <= 1 && !stored.map.slots.includes(move.to))
           checkReferenceRows(movingOf(move), await countRows(move.from), await countRows(move.to))
       }
       await this.#checkPlacement(stored.map, tables, moves)
