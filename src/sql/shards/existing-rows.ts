@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
-import { firstMap, type ShardMap } from './shard-map.ts'
-import type { MoveContext } from './shard-router.ts'
+import { firstMap, type ShardMap, type SlotMove } from './shard-map.ts'
+import type { ShardTables } from './shard-options.ts'
 
 /** Counting stops here, so that the first use of a large database does not scan it. */
 export const COUNTED_ROWS_MAX = 100_000
@@ -46,7 +46,7 @@ export function refuseMisplaced(table: string, shard: string): never {
 
 /** Throws if a reference table is empty on a new shard, where joins would then lose the moved rows. */
 export function checkReferenceRows(
-  { from, to, tables }: MoveContext,
+  { from, to, tables }: SlotMove & { readonly tables: ShardTables },
   here: RowCounts,
   there: RowCounts,
 ): void {
