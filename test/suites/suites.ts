@@ -206,6 +206,13 @@ const millionRows: Suite = {
   env: { DURE_MILLION_ROWS: '1' },
 }
 
+/** Random statements on routed clients and on the drivers' own. The `engines` suite runs the first 20 seeds. */
+const routedClients: Suite = {
+  name: 'routed-clients',
+  paths: ['test/engines/routed-clients.test.ts'],
+  env: { DURE_SEED: '1-1000' },
+}
+
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, model('21-120'), seeds('2', 100), bruteForce(10_000)],
@@ -213,6 +220,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     chaos,
     deployment,
     mysql,
+    routedClients,
     shardSearch,
     kafkaCluster,
     stacks,
