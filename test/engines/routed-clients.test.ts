@@ -11,6 +11,8 @@ import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { dialects, type TestPool, type TestServers } from './routed-dialects.ts'
 
 const { clock, timer } = nodeTime
+// In seed 230, `lock table` must not take the transaction's snapshot.
+const seeds = testSeeds(process.env.DURE_SEED, [...testSeeds('1-20'), 230], 0)
 const PATIENT = { timeout: 60_000 }
 const ALL = 'select id, n from item order by id'
 const insert = (id: number) => `insert into item values (${id}, ${id})`
@@ -117,7 +119,7 @@ for (const dialect of dialects) {
       expect(routed).toEqual(plain)
     }
 
-    test.for(testSeeds(process.env.DURE_SEED || '1-20'))('equals the driver with seed %i', async (seed) => {
+    test.for(seeds)('equals the driver with seed %i', async (seed) => {
       const forms = [...STATEMENTS, ...dialect.statements]
       await compare(pools.sharded, scriptOf(seed, forms))
       await compare(pools.replicated, scriptOf(seed, [...forms, ...REFUSED_ON_SHARDS]))
@@ -175,7 +177,7 @@ for (const dialect of dialects) {
 
     test('sends the reads of a job to a replica that has caught up', async () => {
       await using pool = await openReplicated(other, 10_000)
-      await using _worker = await other.queue('reads').work(() => pool.query(ALL))
+      await using _worker = await other.queue('reads').work(async () => void (await pool.query(ALL)))
       await expect
         .poll(async () => {
           await dure.queue('reads').add({})

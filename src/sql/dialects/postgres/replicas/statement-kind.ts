@@ -9,9 +9,9 @@ import { wordsOf } from './read-only-statement.ts'
 export type StatementKind = 'opening' | 'commit' | 'rollback' | 'inner' | 'rows'
 
 const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
-  [/^(begin|start|set)\b/, 'opening'],
+  [/^(begin|start|set|lock)\b/, 'opening'],
   [/^(commit|end)\b/, 'commit'],
-  [/^(savepoint|release|lock|prepare transaction|rollback (\w+ )?to)\b/, 'inner'],
+  [/^(savepoint|release|prepare transaction|rollback (\w+ )?to)\b/, 'inner'],
   [/^(rollback|abort)\b/, 'rollback'],
 ]
 const BOUNDARY = /^(begin|start|commit|end|rollback|abort|prepare transaction)\b/
