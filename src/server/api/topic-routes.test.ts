@@ -77,5 +77,5 @@ test("publishing to the topic of another process's event store is refused", asyn
   await using dure = await testDure()
   await dure.store.put(new StreamRows('orders', 'o-1').head, utf8('{"length":1,"snapshotAt":0}'))
   const { body } = await callApi(dure)(`POST ${ORDERS}/events`, { data: 1 })
-  expect(body).toMatchObject({ code: 'invalid', detail: expect.stringContaining('append with decide') })
+  expect(body).toMatchObject({ code: 'invalid', message: expect.stringContaining('append with decide') })
 })

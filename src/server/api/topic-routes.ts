@@ -2,10 +2,13 @@ import { isDeepStrictEqual } from 'node:util'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
-import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/admin.ts'
-import { hasStreams, refusePublishing } from '../../blocks/topic/event-store-topic.ts'
+import {
+  checkNoEventStore,
+  readDeadEvent,
+  readDeadEventPage,
+  readEventPage,
+} from '../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
-import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -122,8 +125,7 @@ async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions)
 /** Throws unless this server may publish to the topic. Only the store knows whether it belongs to an event store. */
 export async function checkPublishable(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   await refuseExternalTopic(dure, topic, call)
-  if (dure[internal].log instanceof StoredEventLog && (await hasStreams(dure.store, topic, call)))
-    refusePublishing(topic)
+  await checkNoEventStore(dure.store, dure[internal].log, topic, call)
 }
 
 /**
