@@ -334,6 +334,7 @@ export class GroupMember<Data> implements Closable {
     if (!isDone) return this.#buffer.failed(lane)
     const { replay } = lane.entries[0]!
     if (replay !== undefined) this.#replaying.get(lane.slot)!.delete(text(replay.key))
+    this.#deliveries.delete(lane.entries[0]!)
     this.#health.unblock(lane.entries[0]!)
     this.#buffer.finished(lane)
     lane.slot.finishedCount++
