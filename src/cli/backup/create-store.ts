@@ -7,7 +7,6 @@ import {
   openSync,
   readdirSync,
   renameSync,
-  rmdirSync,
   rmSync,
 } from 'node:fs'
 import { cp } from 'node:fs/promises'
@@ -90,7 +89,7 @@ export interface CreatedStore {
 export async function createStore(options: CreateOptions): Promise<CreatedStore> {
   const { into } = options
   // Check again that the directory is empty: the caller may have checked long ago, and the cleanup after an error
-  // would remove a store in it.
+  // removes everything in it.
   if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
   // Handles an error on the storage engine's background thread. There is no promise to reject, so remove the partial
@@ -238,19 +237,13 @@ function finish(staging: string, into: string): void {
   syncName(into)
 }
 
-/** Removes what a failed restore has written. Files that others have put into the directory since it started remain. */
+/**
+ * Removes everything that a failed restore has written. Deleting the whole content is safe, because the directory was
+ * empty when the restore started.
+ */
 function cleanUp(into: string, isNew: boolean): void {
-  if (!existsSync(into)) return
-  removeMoved(into)
-  rmSync(join(into, UNFINISHED_RESTORE), { recursive: true, force: true })
-  if (isNew && readdirSync(into).length === 0) rmdirSync(into)
-}
-
-/** Removes the parts of a store that an unfinished attempt has already moved into place. */
-export function removeMoved(into: string): void {
-  for (const name of readdirSync(into))
-    if (/^(log|tables|identity|node-\d+|cluster\.json(\.new)?)$/.test(name))
-      rmSync(join(into, name), { recursive: true, force: true })
+  if (isNew) return rmSync(into, { recursive: true, force: true })
+  for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })
 }
 
 /** Calls fsync on a file or a directory. */

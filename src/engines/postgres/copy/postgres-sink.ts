@@ -124,7 +124,13 @@ export class PostgresSink {
     const { schema } = session
     await session.query(`analyze ${schema}.entry`)
     await this.#locked(async () => {
-      await this.#requireNoCommits()
+      if ((await session.number(`select commits from ${schema}.state`)) !== this.#commitsAtBegin) {
+        const advice = 'stop the programs that use it, drop the schema, and run the command again'
+        throw new DureError(
+          'comparison-failed',
+          `a program wrote to ${session.name} while it was being filled: ${advice}`,
+        )
+      }
       await session.query(
         `select setval('${schema}.lease_id_seq', greatest($1, nextval('${schema}.lease_id_seq')))`,
         [counter],
@@ -137,10 +143,9 @@ export class PostgresSink {
     })
   }
 
-  /** Discards what was copied, leaving an empty store. Refuses if a program has written rows of its own. */
+  /** Discards what was copied, leaving an empty store. */
   discard(): Promise<void> {
     return this.#locked(async () => {
-      await this.#requireNoCommits()
       await this.#remove('true')
       await this.#unmark()
     })
@@ -148,18 +153,6 @@ export class PostgresSink {
 
   close(): Promise<void> {
     return this.#session.close()
-  }
-
-  async #requireNoCommits(): Promise<void> {
-    const session = this.#session
-    const { schema } = session
-    if ((await session.number(`select commits from ${schema}.state`)) !== this.#commitsAtBegin) {
-      const advice = 'stop the programs that use it, drop the schema, and run the command again'
-      throw new DureError(
-        'comparison-failed',
-        `a program wrote to ${session.name} while it was being filled: ${advice}`,
-      )
-    }
   }
 
   async #unmark(): Promise<void> {

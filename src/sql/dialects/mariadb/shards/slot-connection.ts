@@ -1,6 +1,5 @@
 import type { EventEmitter } from 'node:events'
 import { DureError } from '../../../../foundation/errors.ts'
-import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
 import { CheckedOutConnection, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
@@ -53,7 +52,11 @@ export class SlotConnection extends CheckedOutConnection {
    * has to start on another shard.
    */
   #settings: Statement[] = []
-  readonly #queue = new StatementQueue()
+  /**
+   * The tail of the promise chain that runs statements one at a time. Without it, a statement that the caller queued
+   * without awaiting could run after an earlier error had ended the transaction.
+   */
+  #lastStatement: Promise<unknown> = Promise.resolve()
   #isReleased = false
   #isDestroyed = false
 
@@ -86,15 +89,20 @@ export class SlotConnection extends CheckedOutConnection {
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#drop(true)
-    else this.#queue.afterAll(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
+    else
+      void this.#lastStatement.then(() =>
+        this.#drop(this.#transaction !== 'none' || this.#settings.length > 0),
+      )
   }
 
   #serialized<Result>(run: () => Promise<Result>): Promise<Result> {
     if (this.#isReleased) return Promise.reject(releasedError())
-    return this.#queue.run(async () => {
+    const result = this.#lastStatement.then(async () => {
       this.#route ??= await this.#slot.follow()
       return run()
     })
+    this.#lastStatement = result.catch(() => undefined)
+    return result
   }
 
   async #run(statement: Statement): Promise<StatementResult> {
@@ -104,13 +112,7 @@ export class SlotConnection extends CheckedOutConnection {
       if (response !== undefined) return response
     }
     const kind = kindOf(statement.text)
-    if (kind === 'begin') {
-      return this.#begin(statement).catch((error: unknown) => {
-        // Statements that are already queued for this transaction must not autocommit.
-        this.#transaction = 'lost'
-        throw error
-      })
-    }
+    if (kind === 'begin') return this.#begin(statement)
     if (kind === 'commit') await this.#requireOpen().catch((error: unknown) => this.#fail(error))
     if (kind === 'commit' || kind === 'rollback') return this.#end(statement)
     if (kind === 'setting') {
