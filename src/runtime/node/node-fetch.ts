@@ -5,5 +5,6 @@
 export function nodeFetch(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
   const timeout = AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs)))
   const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
-  return fetch(url, { ...init, signal, duplex: 'half' })
+  // The DOM's `RequestInit` type lacks `duplex`, which a streamed body requires.
+  return fetch(url, { ...init, signal, duplex: 'half' } as RequestInit)
 }
