@@ -1,7 +1,12 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { ServiceProcess } from '../../examples/shop/processes.ts'
+import { openAt } from '../../examples/shop/store.ts'
+import { tripOf } from '../../examples/travel/trip.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 const main = join(import.meta.dirname, '../../examples/travel/main.ts')
 
@@ -13,4 +18,34 @@ test('trips are booked as a whole or not at all, whichever process dies', async 
   expect(stdout).toMatch(/not-paid .* ✓ airline\n.*seat-freed .* ✓ hotel\n.*room-freed/)
   const all = 'alice, bob, dave, erin'
   expect(stdout).toContain(`hotel: ${all} · airline: ${all} · bank: ${all}`)
+})
+
+test('trips stay whole while every process is killed under load', { timeout: 600_000 }, async () => {
+  await using cluster = await testCluster({ nodes: 1 })
+  await using stack = new AsyncDisposableStack()
+  const services = ['agency', 'hotel', 'airline', 'bank'].map((name) =>
+    stack.use(new ServiceProcess(name, cluster.addresses, join(main, '../service.ts'))),
+  )
+  await Promise.all(services.map((service) => service.start()))
+  await using dure = await openAt(cluster.addresses)
+  const trip = tripOf(dure)
+  const runs = []
+  const paying: string[] = []
+  for (let round = 0; round < Number(process.env.DURE_KILL_ROUNDS ?? 4); round++) {
+    for (let i = 0; i < 12; i++) {
+      const [guest, card] = [`guest-${round}-${i}`, i % 3 === 0 ? 'empty' : 'full']
+      if (card === 'full') paying.push(guest)
+      runs.push(await trip.start({ guest, card }, { id: guest, timeoutMs: 60_000 }))
+    }
+    await sleep(20)
+    const victim = services[round % services.length]!
+    await victim.end('SIGKILL')
+    await victim.start()
+  }
+  const outcomes = await Promise.all(runs.map((run) => run.result().catch((error) => error.message)))
+  expect(outcomes.filter((text) => !text.includes('the card has no money'))).toEqual(
+    paying.map((guest) => `a room for ${guest}, a seat for ${guest}`),
+  )
+  for (const service of services.slice(1))
+    expect(await service.ask('GET', '/guests')).toEqual(paying.toSorted())
 })

@@ -48,7 +48,16 @@ const omittedOfRequest = new WeakMap<DeriveKey, Map<string, readonly unknown[]>>
 /** The key of a guarded call. `onAmbiguous` is called if only class instances distinguish it from an earlier call. */
 export function keyOfCall(deriveKey: DeriveKey, data: unknown, onAmbiguous: () => void): string {
   const omitted: unknown[] = []
-  const content = dataContent(data, omitted)
+  return keyOfContent(deriveKey, dataContent(data, omitted), omitted, onAmbiguous)
+}
+
+/** `omitted` is what the hash `content` leaves out. `onAmbiguous` is called if only that differs from an earlier call. */
+export function keyOfContent(
+  deriveKey: DeriveKey,
+  content: string,
+  omitted: readonly unknown[],
+  onAmbiguous: () => void,
+): string {
   if (omitted.length > 0) {
     const earlier = omittedOfRequest.get(deriveKey) ?? new Map<string, readonly unknown[]>()
     if (earlier.get(content)?.some((instance, i) => instance !== omitted[i])) onAmbiguous()

@@ -1,7 +1,7 @@
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { scopedKey } from '../core/key-scope.ts'
-import { type DeriveKey, requestContent } from './derived-keys.ts'
+import { type DeriveKey, keyOfContent, requestContent } from './derived-keys.ts'
 import { headers } from './headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from './idempotency-key.ts'
 import { describedUrl } from './service-rows.ts'
@@ -41,6 +41,7 @@ export async function readRequest(
   input: string | URL | Request,
   options: ServiceRequest,
   deriveKey: DeriveKey | undefined,
+  onAmbiguous: () => void = () => {},
 ): Promise<OutgoingRequest> {
   const { timeoutMs: _, idempotencyKey, ...init } = options
   const isRequest = input instanceof Request
@@ -72,7 +73,9 @@ export async function readRequest(
   // A derived key is no permission to resend: only the caller knows whether the service honours keys.
   if (!isIdempotent && deriveKey !== undefined) {
     const content = await requestContent(`${service} ${method} ${path}`, sentHeaders, body)
-    sentHeaders.set(headers.idempotencyKey, deriveKey(content))
+    // Headers are not hashed, because tokens and request ids differ on a retry.
+    const omitted = [JSON.stringify([...sentHeaders]), isStream(body) && body]
+    sentHeaders.set(headers.idempotencyKey, keyOfContent(deriveKey, content, omitted, onAmbiguous))
   }
   return {
     method,

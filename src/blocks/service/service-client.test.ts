@@ -333,3 +333,13 @@ test('any async iterable is refused as the body of a second call', async () => {
   await readRequest('s', '/', init, undefined)
   await expect(readRequest('s', '/', init, undefined)).rejects.toThrow('already used')
 })
+
+test('calls that differ only in their headers are reported', async () => {
+  const deriveKey = keysOfRequest('k')
+  const reported: string[] = []
+  for (const tenant of ['a', 'a', 'b'])
+    await readRequest('s', '/', { method: 'POST', headers: { tenant } }, deriveKey, () =>
+      reported.push(tenant),
+    )
+  expect(reported).toEqual(['b'])
+})

@@ -9,6 +9,7 @@ import {
 } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
 import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
+import { logOf } from '../core/monitor.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { headers } from './headers.ts'
 import type { InstanceWatcher } from './instance-watcher.ts'
@@ -64,7 +65,12 @@ export class ServiceClient {
 
   async fetch(input: string | URL | Request, options: ServiceRequest): Promise<Response> {
     const deadlineMs = this.#context.runtime.clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
-    const request = await readRequest(this.#service, input, options, currentContext()?.deriveKey)
+    const request = await readRequest(this.#service, input, options, currentContext()?.deriveKey, () =>
+      logOf(this.#context).warnOnce(
+        { event: 'ambiguous-key', where: `service ${this.#service}` },
+        `service ${this.#service}: two calls in one request differ only in headers or a streamed body, so their derived keys follow their order: pass an idempotencyKey`,
+      ),
+    )
     const method = request.init.method ?? 'GET'
     const descriptor = requestSpan('CLIENT', method, routeOf(method, request.path), {
       'peer.service': this.#service,

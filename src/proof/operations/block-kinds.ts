@@ -6,6 +6,7 @@ import { readRuns } from '../../blocks/schedule/schedule-rows.ts'
 import type { Tx } from '../../blocks/transaction/tx.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Application, DataKind } from './data-kind.ts'
+import { CREATE_TIMEOUT_MS } from './keyspace-kinds.ts'
 
 const WAIT_MS = 10_000
 const SHORT_TTL_MS = 1_000
@@ -196,7 +197,7 @@ const indexedOf = (dure: Dure, name: string) =>
 const secondaryIndex: DataKind = {
   name: 'indexed',
   title: 'secondary index',
-  create: ({ dure }, name) => indexedOf(dure, name).index('id').ready({ timeoutMs: WAIT_MS }),
+  create: ({ dure }, name) => indexedOf(dure, name).index('id').ready({ timeoutMs: CREATE_TIMEOUT_MS }),
   write: ({ dure }, name, id) =>
     (id % 2 === 0 ? indexedOf(dure, name) : dure.keyspace<number>(name)).put(`${id}`, id),
   has: async ({ dure }, name, id) => (await indexedOf(dure, name).index('id').get(id)).key === `${id}`,

@@ -16,7 +16,8 @@ import type { DataKind } from './data-kind.ts'
 type Access = Pick<DataKind, 'write' | 'has'>
 type Options = LeaderlessOptions | PrimaryOptions | SplitOptions
 
-const CREATE_TIMEOUT_MS = 30_000
+/** Every kind of data is created at the same time, so each creation may wait for all the others. */
+export const CREATE_TIMEOUT_MS = 30_000
 /**
  * The number of writes that share one counter. Each write adds a different power of 4, and so owns one base-4 digit of
  * the total. That digit is the number of times that the write was applied.

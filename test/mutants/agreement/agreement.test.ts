@@ -22,7 +22,7 @@ const mutants = readdirSync(folder)
 
 /** Returns the command that runs a test on the copy. */
 function prepareTest(copy: string, file: string): readonly string[] {
-  for (const path of [file, 'test/engines', 'bench'])
+  for (const path of [file, 'test/engines', 'test/suites', 'bench'])
     cpSync(join(root, path), join(copy, path), { recursive: true })
   writeFileSync(join(copy, 'vitest.config.js'), 'export default { test: { testTimeout: 100_000 } }')
   return ['node_modules/vitest/vitest.mjs', 'run']

@@ -3,7 +3,7 @@ import type { CallOptions, Operation } from '../../../ports/key-value/key-value-
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import { type BlockContext, backoffTimers, sleep } from '../../core/block-context.ts'
-import { isTransient } from '../../core/classify-error.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { type Footprint, invalidates } from './footprint.ts'
@@ -81,8 +81,10 @@ export class Priority {
       const unseenMs = announcedMs + 2 * TABLE_AGE_MS_MAX - runtime.clock.monotonicMs()
       if (isSlow && unseenMs > 0) await sleep(backoffTimers(runtime), unseenMs, signal)
       return true
-    } catch {
+    } catch (error) {
       // Ordering only decides when to run. If the store keeps failing, the next run reports that with its own outcome.
+      if (!isTransient(error) && !hasCode(error, 'aborted'))
+        for (const keyspace of footprints.keys()) this.#tables.of(keyspace).warn(error)
       return false
     }
   }
