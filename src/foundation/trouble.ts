@@ -3,7 +3,7 @@ export interface Trouble {
   /**
    * - `dead-letter`: a job or an event was dead-lettered.
    * - `resting`: the circuit breaker opened, because one job or event after another failed.
-   * - `stuck`: a saga or a projection cannot continue without intervention.
+   * - `stuck`: a saga, a projection or one key of a consumer group cannot continue without intervention.
    * - `failed`: a worker has a permanent error, such as a missing role or a malformed row.
    * - `handler-error`: application code threw, and will not be retried: after `tx.confirm`, in a scheduled run, or in the body of a saga.
    * - `unusual`: the calls of a service deviate from their usual pattern.

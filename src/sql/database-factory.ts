@@ -1,5 +1,6 @@
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import type { ClaimSession } from '../blocks/core/claim/claim-session.ts'
+import { logOf } from '../blocks/core/monitor.ts'
 import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
 import {
   ReplicatedMariadb,
@@ -96,6 +97,11 @@ export class DatabaseFactory {
         return (name, servers) => reporter.report(name, servers)
       },
       store: this.#context.store,
+      warnUndeclared: (name) =>
+        logOf(this.#context).warnOnce(
+          { event: 'shard-keys-unknown', where: `shards ${name}` },
+          `shards ${name}: a search has a join or subquery that cannot be checked, because the shard keys are unknown. It matches only rows on the same shard. Call rebalance once to declare the keys`,
+        ),
       exclusively: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
     }
   }

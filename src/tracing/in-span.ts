@@ -9,6 +9,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { described } from '../foundation/described.ts'
+import { handlerScopes } from '../foundation/handler-scope.ts'
 import { contextOfParent } from './trace-parent.ts'
 
 /** `isTraced` makes operations start a new trace when none is active. Inside a trace, they always create spans. */
@@ -46,7 +47,7 @@ export function inSpan<Result>(
 
 /**
  * Runs background work, such as a job, in a span under `parent`: the W3C `traceparent` recorded when the work was
- * created. Any trace that was active when the worker started is ignored.
+ * created. Any trace that was active when the worker started is ignored. The call gets its own handler scope.
  */
 export function inSpanOf<Result>(
   { isTraced, runtime }: Traced & { readonly runtime?: HandlerObserver },
@@ -57,8 +58,10 @@ export function inSpanOf<Result>(
   if (runtime?.observeHandler !== undefined)
     return runtime.observeHandler(form, () => inSpanOf({ isTraced }, parent, form, run))
   const above = contextOfParent(parent)
-  if (!isTraced && above === undefined) return context.with(ROOT_CONTEXT, run, undefined, undefined)
-  return record(above ?? ROOT_CONTEXT, form, run)
+  return handlerScopes.run({}, () => {
+    if (!isTraced && above === undefined) return context.with(ROOT_CONTEXT, run, undefined, undefined)
+    return record(above ?? ROOT_CONTEXT, form, run)
+  })
 }
 
 /**

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { fencedPeer } from '../../src/blocks/link/fenced-peer.ts'
 import { linkKey } from '../../src/blocks/link/link-rows.ts'
 import { TaggedRows } from '../../src/blocks/link/tagged-row.ts'
+import { stuckKey } from '../../src/blocks/projection/stuck-rows.ts'
 import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
 import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -338,6 +339,17 @@ test('the documentation and `dure role list` show the roles that are tested here
     .split('\n')
     .map((line) => JSON.parse(line).role)
   expect(listed).toEqual(expect.arrayContaining(tested.filter((role) => !role.startsWith('reader:'))))
+})
+
+test('a trim waits for a projection whose errors its user cannot read', async () => {
+  const from = node.admin.topic('held')
+  const projection = node.admin.projection('held', { from, version: 1, handle: ignore })
+  const running = await projection.run()
+  await projection.upTo((await from.publish(1)).cursor)
+  await running.close()
+  const { dure } = await node.user(['writer:+topic/held'])
+  await expect(dure.store.get(stuckKey('held', 1))).rejects.toMatchObject({ code: 'forbidden' })
+  expect(await dure.topic('held').trim({ upTo: (await from.publish(2)).cursor })).toBe(1)
 })
 
 test('dure.health() needs no role', async () => {

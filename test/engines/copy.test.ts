@@ -284,6 +284,14 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     await failsAfter(() => dure.keyspace('k').put('new', 2, { ttlMs: DAY_MS }), 'was written during the copy')
     await failsAfter(() => sql("update busy2.entry set value = '3'"), 'should hold 2 rows')
     expect((await run(...args, '--allow-connected')).stderr).toContain('verified  2 rows')
+
+    vi.spyOn(PostgresSink.prototype, 'records').mockImplementationOnce(async function* (this: PostgresSink) {
+      await sql("update busy3.entry set value = '3'")
+      await sql('update busy3.state set commits = commits + 1')
+      yield* records.call(this)
+    })
+    expect((await run(...args.with(-1, 'busy3'), '--allow-connected')).stderr).toContain('a program wrote to')
+    expect(await sql('select from busy3.entry')).toHaveLength(2)
   })
 
   test('a keyspace copy keeps TTLs, also of expired rows that are not yet removed', async () => {

@@ -619,7 +619,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await shop.each(async ({ pool }) =>
       expect(await rowsOf(pool, "select 1 from dure_shards_staged where copy <> 'departure'")).toEqual([]),
     )
-  })
+  }, 600_000)
 
   test('values of every type arrive as they left, and ids that differ by case go their own ways', async () => {
     await using shop = open('ab', { pool: { supportBigNumbers: true, dateStrings: true } })

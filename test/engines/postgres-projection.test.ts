@@ -1,6 +1,9 @@
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
+import { storeIdKey } from '../../src/blocks/projection/checkpoint-rows.ts'
+import { SqlTarget } from '../../src/blocks/projection/sql-target.ts'
 import { postgres } from '../../src/entries/databases.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -15,6 +18,129 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
   const server = new PostgresServer()
   beforeAll(() => server.start(), 60_000)
   afterAll(() => server[Symbol.asyncDispose]())
+
+  const TABLE = 'create table sale (id int primary key, note text)'
+
+  /** A new store, and the projection `name` from it. */
+  function setUp(name: string) {
+    const { clock, timer } = nodeTime
+    const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+    const dure = new Dure(store, undefined, { logger: recordingLogger() })
+    const into = postgres(server.url)
+    onTestFinished(() => dure.close().then(() => into.close()))
+    const from = dure.topic<string>('statements')
+    const projection = (version: number, create = TABLE, onTrouble = (_: { error: string }) => {}) =>
+      dure.projection<string>(name, {
+        from,
+        into,
+        version,
+        onTrouble,
+        create: (sql) => sql.query(create),
+        handle: ({ data }, sql) => sql.query(data),
+      })
+    let sales = 0
+    const sell = async () => (await from.publish(`insert into sale values (${++sales})`)).cursor
+    return {
+      store,
+      from,
+      projection,
+      sell,
+      query: async (statement: string) => (await into.transaction((sql) => sql.query(statement))).rows,
+      removeOlder: () =>
+        new SqlTarget({ store, runtime: nodeTime }, name, { from, into, create() {} }).removeOlder(),
+      async deploy(version: number, create?: string) {
+        await using _running = await projection(version, create).run()
+        await projection(version).upTo(await sell(), { waitMs: 30_000 })
+      },
+      async refusal(version: number, create?: string) {
+        const reported = Promise.withResolvers<{ error: string }>()
+        await using _running = await projection(version, create, reported.resolve).run()
+        return (await reported.promise).error
+      },
+    }
+  }
+
+  test('a new version keeps views, grants and extensions, and only the old objects are dropped', async () => {
+    const { from, deploy, query, removeOlder } = setUp('kept')
+    const create = `create extension if not exists citext; ${TABLE}; create table tag (id serial, name citext)`
+    await from.publish('create table made_by_handler (id int primary key references sale)')
+    await deploy(1, `${create}; create view obsolete as select * from sale`)
+    await query(`create view report with (security_barrier) as select * from kept.sale; create role analyst;
+      create materialized view summary as select count(*) from report; grant usage on schema kept to analyst;
+      grant select on kept.sale to public; grant update (note) on kept.sale to analyst;
+      grant usage on sequence kept.tag_id_seq to analyst`)
+    await deploy(2, create)
+    await removeOlder()
+    expect(
+      await query(`select (select count(*)::int from report), reloptions, to_regnamespace('kept_v1') as old,
+      has_schema_privilege('analyst', 'kept', 'usage') and has_table_privilege('public', 'kept.sale', 'select')
+        and has_column_privilege('analyst', 'kept.sale', 'note', 'update')
+        and has_sequence_privilege('analyst', 'kept.tag_id_seq', 'usage') as granted
+      from pg_class, summary where relname = 'report'`),
+    ).toEqual([{ count: 2, reloptions: ['security_barrier=true'], old: null, granted: true }])
+  })
+
+  test.for([
+    ['a', 'materialized view public.copy', 'as select * from a.sale', 'public.copy'],
+    ['b', 'table refund', '(id int references b.sale)', 'refund_id_fkey'],
+    ['c', 'table c.notes', '(id int) partition by range (id)', 'table notes'],
+    ['d', 'policy mine on d.sale', 'using (id > 1)', 'policy mine'],
+    ['e', 'view notes', 'as select note from e.sale', 'view notes'],
+    ['f', 'table archive', '(sales f.sale[])', 'public.archive.sales'],
+  ] as const)(
+    'projection %s does not switch while %s depends on it',
+    async ([name, object, definition, named]) => {
+      const { deploy, refusal, query } = setUp(name)
+      await deploy(1)
+      await query(`create ${object} ${definition}`)
+      expect(await refusal(2, 'create table sale (id int)')).toContain(named)
+      expect(await query(`select note from ${name}.sale`)).toHaveLength(1)
+      await query(`drop ${object}`)
+      await deploy(2)
+    },
+  )
+
+  test('a version of an earlier release continues, and its unknown tables are not dropped', async () => {
+    const { deploy, query, removeOlder } = setUp('legacy')
+    await deploy(1)
+    await query(`delete from dure_projection where name = 'legacy/metadata'; create table legacy.notes ()`)
+    await deploy(1)
+    await deploy(2)
+    await expect(removeOlder()).rejects.toThrow('table legacy_v1.notes')
+    await query('drop table legacy_v1.notes')
+    await removeOlder()
+  })
+
+  test("create cannot drop the application's table", async () => {
+    const { refusal, query } = setUp('dropping')
+    await query('create table customer as select 1')
+    expect(await refusal(1, 'drop table if exists customer; create table customer ()')).toContain(
+      'public.customer',
+    )
+    expect(await query('select * from public.customer')).toHaveLength(1)
+  })
+
+  test('the checkpoint of another store, or of a restored one, is refused', async () => {
+    const [first, second] = [setUp('moved'), setUp('moved')]
+    await first.deploy(1)
+    expect(await second.refusal(1)).toContain('another store')
+    await expect(second.projection(1).upTo('1')).rejects.toThrow('another store')
+    const key = storeIdKey('moved')
+    await second.store.put(key, (await first.store.get(key)).value!)
+    expect(await second.refusal(1)).toContain('ends at 0')
+    await second.sell()
+    expect(await second.refusal(1)).toContain('in its place')
+    await second.deploy(2)
+  })
+
+  test('events are retained until the projection has applied them or is forgotten', async () => {
+    const { from, deploy, sell, projection } = setUp('retaining')
+    await deploy(1)
+    const upTo = await sell()
+    expect(await from.trim({ upTo })).toBe(1)
+    await projection(1).forget()
+    expect(await from.trim({ upTo })).toBe(1)
+  })
 
   test('a transaction that was rolled back says so, and takes no more statements', async () => {
     const database = postgres(server.url)

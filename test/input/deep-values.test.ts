@@ -28,7 +28,7 @@ test.for(tooDeep)('every block refuses a value of %i levels', async (depth) => {
   const value: unknown = JSON.parse(nested(depth))
   const keyspace = dure.keyspace('refused')
   const saga = dure.saga('refused', () => {})
-  const streams = dure.eventStore('refused', { initial: 0, evolve: (state: number, _: object) => state })
+  const streams = dure.eventStore('streams', { initial: 0, evolve: (state: number, _: object) => state })
   for (const write of [
     () => keyspace.put('a', value),
     () => keyspace.put('a', { toJSON: () => value }),

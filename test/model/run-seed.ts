@@ -8,6 +8,7 @@ import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
+import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
@@ -28,7 +29,7 @@ const MIXES: readonly Record<string, Feature>[] = [
 ]
 
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
-const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }, { guard }]
+const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }, { guard }, { projections }]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>

@@ -182,6 +182,13 @@ const chaos: Suite = {
   env: { DURE_KILL_ROUNDS: '10', DURE_SHOP_CHAOS: '60', DURE_OPERATIONS_SECONDS: '60' },
 }
 
+/** Generated cross-shard queries against one database. The `engines` suite runs the first 30 seeds. */
+const shardSearch: Suite = {
+  name: 'shard-search',
+  paths: ['test/engines/shards/search.test.ts'],
+  env: { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1', DURE_SEED: '1-1000' },
+}
+
 /** Three brokers with SASL and TLS. It also needs `openssl`. */
 const kafkaCluster: Suite = {
   name: 'kafka-cluster',
@@ -199,6 +206,13 @@ const millionRows: Suite = {
   env: { DURE_MILLION_ROWS: '1' },
 }
 
+/** Random statements on routed clients and on the drivers' own. The `engines` suite runs the first 20 seeds. */
+const routedClients: Suite = {
+  name: 'routed-clients',
+  paths: ['test/engines/routed-clients.test.ts'],
+  env: { DURE_SEED: '1-1000' },
+}
+
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, model('21-120'), seeds('2', 100), bruteForce(10_000)],
@@ -206,6 +220,8 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     chaos,
     deployment,
     mysql,
+    routedClients,
+    shardSearch,
     kafkaCluster,
     stacks,
     installMethods,

@@ -8,6 +8,7 @@ import { internal } from '../../foundation/internal.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
+import { checkEventSize } from '../../ports/event-log/limits.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -23,13 +24,15 @@ import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { registerSchema } from '../topic/async-api/event-schema.ts'
+import { reserveTopic } from '../topic/event-store-topic.ts'
+import { type DeadEvent, deadLetters } from '../topic/group/dead-letters.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { Contender } from '../transaction/contention/contender.ts'
 import type { OrderedAttempt, SendCommit } from '../transaction/contention/ordered-commit.ts'
 import { type PriorityTables, priorityTablesFor } from '../transaction/contention/priority-table.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
-import { encodeSnapshot, fitsInCommit, type Snapshot } from './snapshot.ts'
+import { encodeSnapshot, fitsInCommit, type Snapshot, storedVersion } from './snapshot.ts'
 import { type Folded, StreamReader } from './stream-reader.ts'
 import { type Head, lastOfBatch, readBatch, STREAMS, StreamRows } from './stream-rows.ts'
 
@@ -138,7 +141,8 @@ const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 export class EventStore<State, Event> {
   readonly name: string
   readonly #context: TopicContext
-  readonly #options: Pick<EventStoreOptions<State, Event>, 'schema' | 'evolve' | 'snapshot'>
+  readonly #schema: StandardSchema<Event> | undefined
+  readonly #snapshot: { readonly every: number; readonly version: string } | undefined
   readonly #versions: EventVersions<Event>
   readonly #topic: Topic<Event>
   readonly #counts: EventStoreCounts
@@ -160,7 +164,8 @@ export class EventStore<State, Event> {
     checkResourceName('event store', name)
     this.name = name
     this.#context = context
-    this.#options = { evolve, ...(schema && { schema }), ...(snapshot && { snapshot: { ...snapshot } }) }
+    this.#schema = schema
+    this.#snapshot = snapshot && { every: snapshot.every, version: storedVersion(snapshot.version, upcast) }
     this.#counts = counts
     this.#tables = priorityTablesFor(context)
     const { operation } = context.log
@@ -171,10 +176,11 @@ export class EventStore<State, Event> {
       for (const { published } of changes) for (const event of published) all.push(event)
       return all.length > 0 ? this.#publish(all) : undefined
     })
-    this.#versions = new EventVersions(name, schema, upcast)
-    const fold = { name, initial, evolve, versions: this.#versions, snapshotVersion: snapshot?.version }
+    this.#versions = new EventVersions(context, name, schema, upcast)
+    const fold = { name, initial, evolve, versions: this.#versions, snapshotVersion: this.#snapshot?.version }
     this.#reader = new StreamReader(context, fold)
     this.#topic = new Topic<Event>(context, name, { schema: anyVersion(this.#versions) })
+    reserveTopic(context.store, name)
   }
 
   /**
@@ -360,6 +366,19 @@ export class EventStore<State, Event> {
     return this.#topic.subscribe(...args)
   }
 
+  /** Lists the dead letters of a consumer group. Their `data`, and corrected data for `replay`, have the current version. */
+  deadLetters(group: string): AsyncIterable<DeadEvent<Event>> {
+    checkResourceName('group', group)
+    return deadLetters(this.#context.store, this.name, group, {
+      read: this.#topic[internal].read,
+      write: async (event) => {
+        const bytes = await this.#versions.write(event)
+        checkEventSize(bytes.length)
+        return bytes
+      },
+    })
+  }
+
   /** Iterates over the events of all streams in their total order; see `Topic.read`. */
   read(...args: Parameters<Topic<Event>['read']>): ReturnType<Topic<Event>['read']> {
     return this.#topic.read(...args)
@@ -387,8 +406,8 @@ export class EventStore<State, Event> {
     if (events.length === 0) return { after: before, operations: [], published: [] }
     const { runtime } = this.#context
     const trace = currentTraceParent()
-    if (this.#options.schema !== undefined) registerSchema(this.#context, this.name, this.#options.schema)
-    const { evolve, snapshot } = this.#options
+    if (this.#schema !== undefined) registerSchema(this.#context, this.name, this.#schema)
+    const snapshot = this.#snapshot
     const timeMs = runtime.clock.wallMs()
     const written: string[] = []
     const published: NewEvent[] = []
@@ -403,7 +422,7 @@ export class EventStore<State, Event> {
         data: stored,
         ...(trace && { trace }),
       })
-      state = evolve(state, await this.#versions.readBack(json))
+      state = await this.#reader.evolve(state, await this.#versions.readBack(json))
     }
     const length = before.length + events.length
     const operations: Operation[] = [
@@ -425,7 +444,7 @@ export class EventStore<State, Event> {
    * Returns the operation that stores a snapshot, or undefined if the state cannot be stored. The events are then
    * appended without a snapshot.
    */
-  #snapshotWrite(rows: StreamRows, version: number, snapshot: Snapshot<State>): Operation | undefined {
+  #snapshotWrite(rows: StreamRows, version: string, snapshot: Snapshot<State>): Operation | undefined {
     try {
       return { kind: 'put', key: rows.snapshot, value: encodeSnapshot(version, snapshot) }
     } catch (error) {

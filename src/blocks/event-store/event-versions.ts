@@ -2,16 +2,18 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
+import { VERSION } from '../topic/event-store-topic.ts'
 
 /** Functions that convert a stored event to its next version: `'added@1': (old) => ({ ...old, count: 1 })`. */
 export type Upcasts = Readonly<Record<string, (stored: Record<string, unknown>) => object>>
 
-/** The field that holds an event's version. It is omitted for version 1. */
-const VERSION = '@version'
+const RENAME_ADVICE = `set '${VERSION}' in the result of an upcast that changes the type`
 
 type Stored = Record<string, unknown>
 
@@ -20,19 +22,26 @@ type Stored = Record<string, unknown>
  * of its upcasts plus one. Older events are upcast when they are read; stored events are never modified.
  */
 export class EventVersions<Event> {
+  readonly #context: BlockContext
   readonly #store: string
   readonly #schema: StandardSchema<Event> | undefined
   readonly #upcasts: Upcasts
   readonly #hasUpcasts: boolean
   readonly #encode: (event: Event) => Uint8Array | Promise<Uint8Array>
 
-  constructor(store: string, schema: StandardSchema<Event> | undefined, upcasts: Upcasts = {}) {
+  constructor(
+    context: BlockContext,
+    store: string,
+    schema: StandardSchema<Event> | undefined,
+    upcasts: Upcasts = {},
+  ) {
     for (const [name, upcast] of Object.entries(upcasts)) {
       if (!/^.+@[1-9]\d*$/.test(name) || typeof upcast !== 'function') {
         const found = `upcast has ${JSON.stringify(name)}: ${described(upcast)}`
         refuseArgument(found, "pass a function for each old version, such as 'added@1': (old) => …")
       }
     }
+    this.#context = context
     this.#store = store
     this.#schema = schema
     this.#upcasts = { ...upcasts }
@@ -89,12 +98,34 @@ export class EventVersions<Event> {
       const advice = 'a newer program wrote it. Run that one, or add the missing upcasts to this one'
       throw this.#unknown(typeOf(event), `it has version ${version}, and ${advice}`)
     }
+    const applied: string[] = []
     for (;;) {
-      const upcast = this.#upcasts[`${typeOf(event)}@${version}`]
+      const type = typeOf(event)
+      const name = `${type}@${version}`
+      const upcast = this.#upcasts[name]
       if (upcast === undefined) return event
+      if (applied.includes(name))
+        throw this.#unknown(type, `the upcasts ${applied.join(', ')} form a cycle: ${RENAME_ADVICE}`)
+      applied.push(name)
       event = upcast(event) as Stored
       version++
+      if (typeOf(event) === type) continue
+      if (typeof event?.[VERSION] === 'number') {
+        const { [VERSION]: stated, ...renamed } = event
+        event = renamed
+        version = stated as number
+      } else if (this.#currentVersionOf(typeOf(event)) > 1) {
+        this.#warnOfRename(name, typeOf(event))
+        version = 1
+      }
     }
+  }
+
+  /** Version 1 is right for a type that the rename introduced, but may be wrong for a type that existed before. */
+  #warnOfRename(upcast: string, type: string): void {
+    const where = `event store ${this.#store}`
+    const message = `${where}: the upcast ${upcast} returns an event ${type}, which is read as version 1: ${RENAME_ADVICE}`
+    logOf(this.#context).warnOnce({ event: 'upcast-version-assumed', where }, message, message)
   }
 
   #currentVersionOf(type: string): number {

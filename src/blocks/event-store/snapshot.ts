@@ -3,6 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
+import type { Upcasts } from './event-versions.ts'
 import { stateFromJson, stateToJson } from './state-json.ts'
 
 export interface Snapshot<State> {
@@ -15,12 +16,15 @@ export interface Snapshot<State> {
  * Encodes the application's snapshot version as a string, so that it never matches the numeric versions that older Dure
  * releases stored. Old and new releases must ignore each other's snapshots, because the old format was plain JSON,
  * which loses values such as a Set or NaN.
+ *
+ * The string also names the upcasts, because a new upcast changes the state that the same events produce.
  */
-const storedVersion = (version: number): string => `tagged-${version}`
+export const storedVersion = (version: number, upcasts: Upcasts = {}): string =>
+  [`tagged-${version}`, ...Object.keys(upcasts).sort()].join(' ')
 
 /** Encodes a snapshot. Throws `invalid` for a state that would not be restored exactly, or is too large. */
-export function encodeSnapshot<State>(version: number, { state, length }: Snapshot<State>): Uint8Array {
-  const bytes = utf8(JSON.stringify({ version: storedVersion(version), state: stateToJson(state), length }))
+export function encodeSnapshot<State>(version: string, { state, length }: Snapshot<State>): Uint8Array {
+  const bytes = utf8(JSON.stringify({ version, state: stateToJson(state), length }))
   if (bytes.length <= limits.valueBytesMax) return bytes
   throw new DureError('invalid', `the state has ${bytes.length} bytes; the limit is ${limits.valueBytesMax}`)
 }
@@ -30,14 +34,14 @@ export function encodeSnapshot<State>(version: number, { state, length }: Snapsh
  */
 export function decodeSnapshot<State>(
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
-  version: number,
+  version: string,
 ): Snapshot<State> | undefined {
   const found = parseRow<Snapshot<unknown> & { readonly version: unknown }>(
     key,
     value,
     (row) => Number.isSafeInteger(row.length) && row.length > 0,
   )
-  if (found.version !== storedVersion(version)) return undefined
+  if (found.version !== version) return undefined
   return { state: stateFromJson(found.state) as State, length: found.length }
 }
 

@@ -1,5 +1,6 @@
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
@@ -23,7 +24,7 @@ interface Fold<State, Event> {
   readonly initial: State
   readonly evolve: (state: State, event: Event) => State
   readonly versions: EventVersions<Event>
-  readonly snapshotVersion: number | undefined
+  readonly snapshotVersion: string | undefined
 }
 
 const CACHED_STREAMS_MAX = 1_000
@@ -35,11 +36,13 @@ export class StreamReader<State, Event> {
   readonly #context: BlockContext
   readonly #fold: Omit<Fold<State, Event>, 'initial'>
   readonly #isolator: StateIsolator<State>
+  readonly #mayBeUndefined: boolean
   readonly #cache = new Map<string, Folded<State>>()
 
   constructor(context: BlockContext, { initial, ...fold }: Fold<State, Event>) {
     this.#context = context
     this.#fold = fold
+    this.#mayBeUndefined = initial === undefined || initial === null
     this.#isolator = new StateIsolator(context, fold.name, initial)
   }
 
@@ -93,19 +96,30 @@ export class StreamReader<State, Event> {
     return taken === undefined ? this.#replay(rows, { from: undefined, length }, call()) : taken.state
   }
 
+  /** Applies one event. Throws `invalid` if the application's `evolve` has lost the state by returning nothing. */
+  async evolve(state: State, event: Event): Promise<State> {
+    const { name, evolve } = this.#fold
+    const next = await evolve(state, event)
+    if (next !== undefined || this.#mayBeUndefined) return next
+    return refuseArgument(
+      `evolve of the event store ${name} returned undefined`,
+      'return the state for every event, also after mutating it, or null for no state',
+    )
+  }
+
   async #replay(
     rows: StreamRows,
     { from, length }: { readonly from: Snapshot<State> | undefined; readonly length: number },
     call: CallOptions,
   ): Promise<State> {
-    const { evolve, versions } = this.#fold
+    const { versions } = this.#fold
     let { state, length: at } = from ?? { state: this.#isolator.initial(), length: 0 }
     for await (const { key, value } of this.#context.store.range(rows.batchesAfter(at), call)) {
       const last = lastOfBatch(key)
       if (last > length) break
       const batch = readBatch(key, value)
       for (const { data } of batch.slice(batch.length - (last - at))) {
-        state = evolve(state, await versions.read(data))
+        state = await this.evolve(state, await versions.read(data))
       }
       at = last
     }

@@ -1,5 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { LogPosition } from '../../ports/event-log/event-log.ts'
+import { PROJECTION_CHECKPOINTS } from '../../ports/access/block-permissions.ts'
+import type { EventPlace, LogPosition } from '../../ports/event-log/event-log.ts'
+import { earlier } from '../../ports/event-log/position.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
@@ -7,9 +9,13 @@ import { parseRow } from '../core/rows/parse-row.ts'
 export const PROJECTIONS = '+projection\0'
 
 /** The position in the source topic up to which one version of a projection has applied events. */
-interface StoredCheckpoint {
+export interface StoredCheckpoint {
   readonly topic: string
   readonly position: LogPosition
+  /** The position at which the version started. Earlier releases store neither this nor `last`. */
+  readonly origin?: LogPosition | undefined
+  /** The last applied event, by which the log is recognized. */
+  readonly last?: (EventPlace & { readonly id: string }) | undefined
 }
 
 /** The range of a projection's metadata rows, for all its versions. */
@@ -42,4 +48,28 @@ export async function liveVersion(
   const key = liveKey(projection)
   const { value } = await store.get(key, options)
   return value === undefined ? undefined : parseRow<number>(key, value, Number.isSafeInteger)
+}
+
+/** A copy of the checkpoint of an SQL projection, for retention. It may lag behind the original. */
+export const sqlCheckpointKey = (projection: string, version: number | ''): Uint8Array =>
+  utf8(`${PROJECTIONS}${projection}\0sql-checkpoint\0${version}`)
+
+/** A random id by which an SQL projection recognizes this store. */
+export const storeIdKey = (projection: string): Uint8Array => utf8(`${PROJECTIONS}${projection}\0store-id`)
+
+/** Returns the position before which every projection of a topic has applied all events, capped at `end`. */
+export async function appliedByAllProjections(
+  store: KeyValueStore,
+  topic: string,
+  end: LogPosition,
+): Promise<LogPosition> {
+  let before = end
+  for await (const { key, value } of store.range(PROJECTION_CHECKPOINTS)) {
+    const kind = text(key).split('\0')[2]
+    // A malformed checkpoint that does not mention this topic must not stop its retention.
+    if (!kind?.endsWith('checkpoint') || !text(value).includes(topic)) continue
+    const checkpoint = readCheckpoint(key, value)
+    if (checkpoint.topic === topic) before = earlier(before, checkpoint.position)
+  }
+  return before
 }

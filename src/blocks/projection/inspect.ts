@@ -8,7 +8,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { checkpointPrefix, liveVersion, PROJECTIONS, readCheckpoint, versionOf } from './checkpoint-rows.ts'
-import { readStuck, type Stuck, stuckRange } from './stuck-rows.ts'
+import { readStuck, type Stuck, stuckRows } from './stuck-rows.ts'
 
 export interface ProjectionState {
   readonly name: string
@@ -30,6 +30,7 @@ export async function* listProjections(
   options?: ReadOptions,
 ): AsyncIterable<ProjectionState> {
   for await (const name of listNames(store, PROJECTIONS, options)) {
+    if (name.startsWith('+')) continue
     try {
       yield* await versionsOf(name, { store, log, options })
     } catch (error) {
@@ -48,7 +49,7 @@ async function versionsOf(
   for await (const { key, value } of store.range(prefixRange(utf8(checkpointPrefix(name))), options)) {
     found.set(versionOf(key), readCheckpoint(key, value))
   }
-  for await (const { key, value } of store.range(stuckRange(name), options)) {
+  for await (const { key, value } of stuckRows(store, name, options)) {
     const stuck = readStuck(key, value)
     const checkpoint = found.get(versionOf(key))
     const isCurrent = stuck.cursor === (checkpoint?.position && positionToText(checkpoint.position))

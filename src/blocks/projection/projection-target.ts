@@ -1,21 +1,21 @@
-import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { Claim } from '../core/claim/claim.ts'
+import type { StoredCheckpoint } from './checkpoint-rows.ts'
 import type { Stuck } from './stuck-rows.ts'
 
 /**
  * The progress of one projection version, as read from storage. A batch of events is applied only if the stored
- * checkpoint has not changed since that read.
+ * checkpoint has not changed since that read. A version that has not started has no position.
  */
-export interface Checkpoint {
-  /** Undefined if the version has not applied any event. */
-  readonly position: LogPosition | undefined
+export interface Checkpoint extends Partial<StoredCheckpoint> {
   /** An opaque value with which the target detects that the checkpoint has changed. */
   readonly token: unknown
 }
 
 export interface ProjectionBatch<Access> {
   readonly after: Checkpoint
-  readonly position: LogPosition
+  readonly next: StoredCheckpoint
+  /** The time limit, for a target whose transactions have one. */
+  readonly timeoutMs: number
   /** This process's claim as the projection's elected leader, under which the batch is applied. */
   readonly leadership: Claim
   /** Updates the view. It is called again if the transaction is retried. */
@@ -32,6 +32,8 @@ export interface ProjectionTarget<Access> {
   /** Returns the live version, which is the one that readers see. */
   live(): Promise<number | undefined>
   checkpoint(version: number): Promise<Checkpoint>
+  /** For a target outside the store: throws if the checkpoint is another store's, and else retains its events. */
+  attach?(version: number): Promise<void>
   /** Applies a batch. Returns false, and changes nothing, if the checkpoint has changed since `after` was read. */
   apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
   /** Makes this version live, unless a newer one already is. */

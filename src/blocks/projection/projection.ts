@@ -14,6 +14,7 @@ import type { Transactions } from '../transaction/transact.ts'
 import { checkpointKey, liveVersion, projectionRange, readCheckpoint } from './checkpoint-rows.ts'
 import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
 import { StoreTarget, type View } from './store-target.ts'
+import { refuseCheckpoint } from './verify-checkpoint.ts'
 
 export interface ProjectionOptions<Data, Row> extends ProjectionSource<Data> {
   /**
@@ -28,6 +29,7 @@ const names: Names<ProjectionOptions<unknown, unknown>> = {
   from: 'pass a topic or an event store',
   version: 'start with 1, and increase it whenever `handle` changes',
   handle: 'pass a function',
+  allowTrimmed: true,
   onTrouble: true,
 }
 /** How long a reader caches the live version. The rows of an older version are kept for longer than this. */
@@ -129,7 +131,11 @@ export class Projection<Data, Row> {
   async #hasReached(version: number, position: LogPosition, call?: ReadOptions): Promise<boolean> {
     const key = checkpointKey(this.name, version)
     const { value } = await this.#context.store.get(key, call)
-    return value !== undefined && isAtLeast(readCheckpoint(key, value).position, position)
+    if (value === undefined) return false
+    const checkpoint = readCheckpoint(key, value)
+    if (version === this.#options.version && checkpoint.topic !== this.#options.from.name)
+      refuseCheckpoint(`belongs to the topic ${checkpoint.topic}`)
+    return isAtLeast(checkpoint.position, position)
   }
 
   async #rows(): Promise<Keyspace<Row>> {

@@ -1,7 +1,9 @@
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
-import { after, positionToText } from '../../ports/event-log/position.ts'
+import { after, countBetween, isAtLeast, later, positionToText } from '../../ports/event-log/position.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
@@ -15,12 +17,13 @@ import type { OnTrouble } from '../core/trouble.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicHandle } from '../topic/topic.ts'
 import type { ProjectionTarget } from './projection-target.ts'
+import { verifyCheckpoint } from './verify-checkpoint.ts'
 
 /** Maximum number of events per transaction. */
 const BATCH_EVENTS = 50
 /**
- * Maximum number of event batches applied while tailing the log, before the projector checks again which version is
- * live and catches up.
+ * Maximum number of event batches applied while tailing the log, before the projector verifies its checkpoint again
+ * and catches up in full batches.
  */
 const FOLLOW_BATCHES_MAX = 100
 /**
@@ -28,6 +31,14 @@ const FOLLOW_BATCHES_MAX = 100
  * live version may still use its rows.
  */
 const REMOVE_OLDER_AFTER_MS = 10_000
+/** A batch, or a round of catching up, that takes less than this is quick. */
+const QUICK_MS = 1_000
+/** Under constant traffic the lag is never zero, so a new version also goes live after this many short rounds. */
+const SHORT_ROUNDS = 10
+/** The time limit of a transaction, which grows each time that a single event exceeds it. */
+const TIMEOUT: Backoff = { firstMs: 5_000, maxMs: 10 * 60_000 }
+/** How long a newer live version may leave events unapplied before the process of an older one reports it. */
+const ABANDONED_AFTER_MS = 60_000
 const TRACE_AGE_MS_MAX = 60_000
 
 /**
@@ -57,7 +68,8 @@ export interface ProjectorOptions<Data, Access> {
   readonly source: TopicHandle<Data>
   readonly target: ProjectionTarget<Access>
   readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
-  readonly onTrouble: OnTrouble | undefined
+  readonly allowTrimmed?: boolean | undefined
+  readonly onTrouble?: OnTrouble | undefined
 }
 
 /** Builds one version of a projection and keeps it up to date, while this process is the leader. */
@@ -65,11 +77,11 @@ export class Projector<Data, Access> {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
-  /**
-   * Whether this projection version had a checkpoint at the last read. If the checkpoint then disappears, a newer
-   * version has gone live and deleted this version's data.
-   */
-  #hasCheckpoint = false
+  readonly #removal: BackgroundTask
+  #batchEvents = BATCH_EVENTS
+  #timeouts = 0
+  /** While the switch to this version keeps failing, applied events are not a recovery. */
+  #isPromoting = false
   /** Consecutive failures without progress. */
   #failures = 0
   #isStuck = false
@@ -78,6 +90,12 @@ export class Projector<Data, Access> {
     this.#context = context
     this.#task = task
     this.#options = options
+    const { name, onTrouble } = options
+    this.#removal = new BackgroundTask(context, {
+      where: `projection ${name}`,
+      action: 'remove older versions',
+      onTrouble,
+    })
   }
 
   /**
@@ -92,13 +110,19 @@ export class Projector<Data, Access> {
         const live = await target.live()
         if (live !== undefined && live > version) {
           this.#task.succeeded()
-          break
+          this.#isPromoting = false
+          await this.#watchNewer(live, leadership)
+          continue
         }
-        await this.#catchUp(leadership)
+        const isRebuild = live !== undefined && live < version
+        const position = await this.#catchUp(await this.#start(isRebuild, leadership), isRebuild, leadership)
+        if (leadership.signal.aborted) return
+        this.#isPromoting = true
         if (live !== version) await target.promote(version)
+        this.#isPromoting = false
         this.#progressed()
         removing ??= this.#removeOlder(leadership).finally(() => (removing = undefined))
-        await this.#follow(leadership)
+        await this.#follow(position, leadership)
       }
     }
     await retryUntilStopped(this.#context.runtime, project, {
@@ -160,14 +184,71 @@ export class Projector<Data, Access> {
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
-    this.#task.succeeded()
+    if (!this.#isPromoting) this.#task.succeeded()
   }
 
-  /** Applies the events up to the current end of the log, in full batches. */
-  async #catchUp(leadership: Claim): Promise<void> {
+  /** Waits for an event that the newer live version has not applied, and reports if that version then stands still. */
+  async #watchNewer(live: number, { signal }: Claim): Promise<void> {
+    const { name, version, source, target, onTrouble } = this.#options
+    const { position: from = [0], topic = source.name } = await target.checkpoint(live)
+    for await (const _ of source.log.read(topic, { from, signal })) break
+    await pause(this.#context.runtime, ABANDONED_AFTER_MS, signal)
+    if (signal.aborted) return
+    const { position = [] } = await target.checkpoint(live)
+    if (!isAtLeast(from, position) || (await target.live()) !== live) return this.#progressed()
+    const error = new DureError(
+      'unavailable',
+      `version ${live} is live but applies no events, and this process has version ${version}: after a rollback, raise the version to ${live + 1}`,
+    )
+    const where = `projection ${name}`
+    if (!this.#isStuck)
+      reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'is not updated' })
+    this.#isStuck = true
+    this.#task.degrade(error)
+  }
+
+  /** Returns the position to continue from. A new version first stores a checkpoint, which retains its events. */
+  async #start(isRebuild: boolean, leadership: Claim): Promise<LogPosition> {
+    const { name, version, source, target, allowTrimmed } = this.#options
+    await target.attach?.(version)
+    const checkpoint = await target.checkpoint(version)
+    await verifyCheckpoint(source, checkpoint)
+    const start = later([0], (await source.log.extent(source.name)).start)
+    const { position, origin } = checkpoint
+    // A trim can overtake the first checkpoint. A version that has applied nothing then starts again.
+    if (position && !(origin && isAtLeast(origin, position) && !isAtLeast(position, start))) return position
+    if (countBetween([], start) > 0 && !allowTrimmed) {
+      const where = `projection ${name}`
+      const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
+      const advice = 'set allowTrimmed: true if the retained events are enough'
+      if (isRebuild) refuseArgument(found, advice)
+      logOf(this.#context).warnOnce(
+        { event: 'projection-incomplete', where },
+        `${where}: ${found}: ${advice}`,
+      )
+    }
+    const next = { topic: source.name, position: start, origin: start }
+    const batch = { after: checkpoint, next, leadership, timeoutMs: TIMEOUT.firstMs, handle: async () => {} }
+    if (!(await target.apply(version, batch))) throw checkpointConflict()
+    return start
+  }
+
+  /** Applies the events up to the end of the log. A rebuild also applies those that arrive in the meantime. */
+  async #catchUp(from: LogPosition, isRebuild: boolean, leadership: Claim): Promise<LogPosition> {
+    const { clock } = this.#context.runtime
+    for (let shortRounds = 0; ; ) {
+      const startMs = clock.monotonicMs()
+      const position = await this.#applyBacklog(from, leadership)
+      const count = countBetween(from, position)
+      shortRounds = count <= BATCH_EVENTS || clock.monotonicMs() - startMs < QUICK_MS ? shortRounds + 1 : 0
+      if (!isRebuild || count === 0 || shortRounds === SHORT_ROUNDS) return position
+      from = position
+    }
+  }
+
+  async #applyBacklog(from: LogPosition, leadership: Claim): Promise<LogPosition> {
     const { log, name } = this.#options.source
-    const { start, end } = await log.extent(name)
-    let from = await this.#loadPosition(start)
+    const { end } = await log.extent(name)
     let batch: LogEvent[] = []
     for await (const events of log.read(name, { from, to: end, signal: leadership.signal })) {
       for (const event of events) {
@@ -176,43 +257,34 @@ export class Projector<Data, Access> {
         batch = []
       }
     }
-    await this.#apply(batch, from, leadership)
+    return this.#apply(batch, from, leadership)
   }
 
   async #removeOlder({ signal }: Claim): Promise<void> {
-    const { name, target, onTrouble } = this.#options
     await pause(this.#context.runtime, REMOVE_OLDER_AFTER_MS, signal)
     if (signal.aborted) return
-    const where = `projection ${name}`
-    const task = new BackgroundTask(this.#context, { where, action: 'remove older versions', onTrouble })
     try {
-      await task.retry(signal, () => target.removeOlder())
+      await this.#removal.retry(signal, () => this.#options.target.removeOlder())
     } catch (error) {
       // Do not report an error after the leadership has ended: the next leader removes the older versions.
-      if (!signal.aborted) task.failed(error)
+      if (!signal.aborted) this.#removal.failed(error)
     }
   }
 
-  async #follow(leadership: Claim): Promise<void> {
-    const { log, name } = this.#options.source
-    const { start } = await log.extent(name)
-    let from = await this.#loadPosition(start)
+  async #follow(from: LogPosition, leadership: Claim): Promise<void> {
+    const { source, target, version } = this.#options
     let batches = 0
     const onGap = async (last: EventPlace): Promise<void> => {
       from = await this.#apply([], from, leadership, after(from, last))
     }
-    for await (const events of log.read(name, { from, signal: leadership.signal, onGap })) {
+    for await (const events of source.log.read(source.name, { from, signal: leadership.signal, onGap })) {
+      // A replaced version must not get ahead of the live one, because readers may still use it for a second.
+      if ((await target.live()) !== version) return
       for (let at = 0; at < events.length; at += BATCH_EVENTS) {
         from = await this.#apply(events.slice(at, at + BATCH_EVENTS), from, leadership)
       }
       if (++batches === FOLLOW_BATCHES_MAX) return
     }
-  }
-
-  async #loadPosition(start: LogPosition): Promise<LogPosition> {
-    const { position } = await this.#options.target.checkpoint(this.#options.version)
-    this.#hasCheckpoint = position !== undefined
-    return position ?? start
   }
 
   /** Applies events, and returns the position after them. A batch that is too large for one transaction is halved. */
@@ -222,19 +294,22 @@ export class Projector<Data, Access> {
     leadership: Claim,
     position = events.reduce(after, from),
   ): Promise<LogPosition> {
-    const { target, version, handle } = this.#options
+    const { source, target, version, handle } = this.#options
     if (position === from) return from
+    if (events.length > this.#batchEvents) return this.#applyHalves(events, from, leadership)
     const checkpoint = await target.checkpoint(version)
-    const isExpected =
-      checkpoint.position === undefined
-        ? !this.#hasCheckpoint
-        : positionToText(checkpoint.position) === positionToText(from)
-    if (!isExpected) throw checkpointConflict()
+    if (positionToText(checkpoint.position ?? []) !== positionToText(from)) throw checkpointConflict()
+    const newest = events.at(-1) ?? checkpoint.last
+    const last = newest && { partition: newest.partition, offset: newest.offset, id: newest.id }
+    const { clock } = this.#context.runtime
+    const quickUntilMs = clock.monotonicMs() + QUICK_MS
+    let isQuick = false
     let handling: LogEvent | undefined
     try {
       const isApplied = await target.apply(version, {
         after: checkpoint,
-        position,
+        next: { topic: source.name, position, origin: checkpoint.origin, last },
+        timeoutMs: backoffMs(TIMEOUT, this.#timeouts),
         leadership,
         handle: async (access) => {
           let reached = from
@@ -246,13 +321,22 @@ export class Projector<Data, Access> {
             await this.#inTrace(event, async () => handle(published, access))
           }
           handling = undefined
+          isQuick = clock.monotonicMs() < quickUntilMs
         },
       })
       if (!isApplied) throw checkpointConflict()
-      this.#hasCheckpoint = true
+      if (isQuick) {
+        this.#batchEvents = Math.min(BATCH_EVENTS, Math.max(this.#batchEvents, 2 * events.length))
+        this.#timeouts = 0
+      }
       this.#progressed()
       return position
     } catch (error) {
+      // A slow handler gets a transaction for each event, and then more time.
+      if (!isQuick && isTransient(error) && clock.monotonicMs() > quickUntilMs) {
+        this.#batchEvents = 1
+        if (events.length === 1) this.#timeouts++
+      }
       // `invalid` means too many changes for one commit, or a row that cannot be stored. The batch is then split in
       // half, until it fits or the offending event is found.
       const isInvalid = hasCode(error, 'invalid')
@@ -260,13 +344,18 @@ export class Projector<Data, Access> {
         const event = isInvalid ? events[0] : handling
         throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
       }
-      const half = Math.ceil(events.length / 2)
-      return this.#apply(
-        events.slice(half),
-        await this.#apply(events.slice(0, half), from, leadership),
-        leadership,
-      )
+      return this.#applyHalves(events, from, leadership)
     }
+  }
+
+  async #applyHalves(
+    events: readonly LogEvent[],
+    from: LogPosition,
+    leadership: Claim,
+  ): Promise<LogPosition> {
+    const half = Math.ceil(events.length / 2)
+    const middle = await this.#apply(events.slice(0, half), from, leadership)
+    return this.#apply(events.slice(half), middle, leadership)
   }
 
   /**

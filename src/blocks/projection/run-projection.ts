@@ -29,6 +29,8 @@ export interface ProjectionSource<Data> {
    * see the previous one, and goes live when it has caught up.
    */
   readonly version: number
+  /** Allows a new version to replace the live one although the oldest events of the source have been removed. */
+  readonly allowTrimmed?: boolean | undefined
   /** Called when the projection is stuck on an event that cannot be handled. Events are retried, and never skipped. */
   readonly onTrouble?: OnTrouble
 }
@@ -38,7 +40,13 @@ const NAME_CHARACTERS_MAX = 50
 
 export function checkSource<Data>(
   name: string,
-  { from, version, onTrouble, handle }: ProjectionSource<Data> & { readonly handle: unknown },
+  {
+    from,
+    version,
+    allowTrimmed = false,
+    onTrouble,
+    handle,
+  }: ProjectionSource<Data> & { readonly handle: unknown },
 ): void {
   checkResourceName('projection', name, NAME_CHARACTERS_MAX)
   if (!(from instanceof Topic || from instanceof EventStore)) {
@@ -48,6 +56,8 @@ export function checkSource<Data>(
     refuseArgument(`version is ${described(version)}`, 'use a whole number above 0')
   }
   if (typeof handle !== 'function') refuseArgument(`handle is ${described(handle)}`, 'pass a function')
+  if (typeof allowTrimmed !== 'boolean')
+    refuseArgument(`allowTrimmed is ${described(allowTrimmed)}`, 'use true or false')
   checkOnTrouble(onTrouble)
 }
 
@@ -63,7 +73,7 @@ export async function runProjection<Data, Access>(
     readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
   },
 ): Promise<Closable> {
-  const { version, target, handle, onTrouble } = options
+  const { version, target } = options
   const source = sourceOf(options)[internal]
   const election = electionOf({ name, version })
   await Promise.all([
@@ -78,9 +88,9 @@ export async function runProjection<Data, Access>(
     where: `projection ${name}`,
     action: 'process events',
     worker: { kind: 'projection', name },
-    onTrouble,
+    onTrouble: options.onTrouble,
   })
-  const projector = new Projector(context, task, { name, version, source, target, handle, onTrouble })
+  const projector = new Projector(context, task, { ...options, name, source })
   const candidate = elect(context, context.session, election, (claim) => projector.run(claim), {}, task)
   const { closables } = monitorOf(context)
   closables.add(candidate)

@@ -2,18 +2,21 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { isAtLeast, positionFromText } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import { aborted, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
-import { checkSource, type ProjectionSource, runProjection } from './run-projection.ts'
+import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
 import { type Create, SqlTarget } from './sql-target.ts'
+import { verifyCheckpoint } from './verify-checkpoint.ts'
 
 export interface SqlProjectionOptions<Data> extends ProjectionSource<Data> {
   /** The target database: `postgres(urlOrPool)` from `dure/databases`. */
@@ -36,6 +39,7 @@ const names: Names<SqlProjectionOptions<unknown>> = {
   into: true,
   create: true,
   handle: true,
+  allowTrimmed: true,
   onTrouble: true,
 }
 const POLL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
@@ -61,6 +65,7 @@ export class SqlProjection<Data> {
   readonly #context: TopicContext
   readonly #options: SqlProjectionOptions<Data>
   readonly #target: SqlTarget
+  #isVerified = false
 
   constructor(context: TopicContext, name: string, options: SqlProjectionOptions<Data>) {
     checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
@@ -71,7 +76,7 @@ export class SqlProjection<Data> {
     this.name = name
     this.#context = context
     this.#options = { ...options }
-    this.#target = new SqlTarget(options.into, name, options.create)
+    this.#target = new SqlTarget(context, name, options)
   }
 
   /**
@@ -80,6 +85,21 @@ export class SqlProjection<Data> {
    */
   async run(): Promise<Closable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
+  }
+
+  /** Stops retaining events for a projection that no process runs any more. Its tables remain. */
+  async forget(): Promise<void> {
+    await this.#target.releaseEvents(Number.POSITIVE_INFINITY)
+  }
+
+  async #verify(version: number): Promise<void> {
+    try {
+      await verifyCheckpoint(sourceOf(this.#options)[internal], await this.#target.ownCheckpoint(version))
+    } catch (error) {
+      // A reader of the tables needs no role in the store. The process that runs the projection reports a mismatch.
+      if (!hasCode(error, 'forbidden')) throw error
+    }
+    this.#isVerified = true
   }
 
   /** Waits until the live tables, of this version or a newer one, include the event with this cursor. */
@@ -96,6 +116,7 @@ export class SqlProjection<Data> {
       // no longer advances.
       const live = await this.#target.live()
       if (live !== undefined && live >= this.#options.version) {
+        if (live === this.#options.version && !this.#isVerified) await this.#verify(live)
         const { position = [] } = await this.#target.checkpoint(live)
         if (isAtLeast(position, wanted)) return
       }

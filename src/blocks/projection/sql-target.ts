@@ -1,7 +1,28 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import {
+  encodeCheckpoint,
+  type StoredCheckpoint,
+  sqlCheckpointKey,
+  storeIdKey,
+  versionOf,
+} from './checkpoint-rows.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
+import {
+  type Dependent,
+  dependentsOf,
+  listOf,
+  refuseDrops,
+  shareExtensions,
+  switchSchemas,
+} from './sql-schema.ts'
+import { refuseCheckpoint } from './verify-checkpoint.ts'
 
 /** The table that holds the checkpoint of each version of each projection. */
 const TABLE = 'dure_projection'
@@ -16,6 +37,22 @@ const ENTER_SCHEMA_SQL = `select set_config('search_path', array_to_string(array
 export type Create = (sql: SqlTransaction) => unknown
 
 /**
+ * Stored as JSON in a second row, named `<projection>/metadata`, because only the table's owner could add a column.
+ * Earlier releases do not write it.
+ */
+interface Metadata extends Partial<StoredCheckpoint> {
+  readonly storeId?: string | undefined
+  /** The keys of the database objects that `create` and `handle` have created. */
+  readonly objects?: readonly string[] | undefined
+}
+
+interface SqlTargetOptions {
+  readonly from: { readonly name: string }
+  readonly into: SqlDatabase
+  readonly create: Create
+}
+
+/**
  * Stores a projection in PostgreSQL tables. Each version is built in a schema of its own. When the version goes live,
  * its schema is renamed to the name that readers use.
  */
@@ -23,10 +60,15 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   readonly #database: SqlDatabase
   readonly #name: string
   readonly #create: Create
+  readonly #context: BlockContext
+  readonly #topic: string
+  #storeId: string | undefined
   #hasTable = false
 
-  constructor(database: SqlDatabase, name: string, create: Create) {
-    this.#database = database
+  constructor(context: BlockContext, name: string, { from, into, create }: SqlTargetOptions) {
+    this.#context = context
+    this.#topic = from.name
+    this.#database = into
     this.#name = name
     this.#create = create
   }
@@ -36,19 +78,35 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return row === undefined ? undefined : Number(row.version)
   }
 
-  async checkpoint(version: number): Promise<Checkpoint> {
-    const statement = `select position from ${TABLE} where name = $1 and version = $2`
-    const [row] = await this.#query(statement, [this.#name, version])
-    const token = row?.position as string | undefined
-    return { position: token === undefined ? undefined : positionFromText(token), token }
+  async checkpoint(version: number): Promise<Checkpoint & Metadata> {
+    await this.#ensureTable()
+    return this.#database.transaction((sql) => this.#read(sql, version))
   }
 
-  async apply(
-    version: number,
-    { after, position, handle }: ProjectionBatch<SqlTransaction>,
-  ): Promise<boolean> {
+  /** Like `checkpoint`, but throws `invalid` if it belongs to another store. */
+  async ownCheckpoint(version: number): Promise<Checkpoint> {
+    const checkpoint = await this.checkpoint(version)
+    const { value } = await this.#context.store.get(storeIdKey(this.#name))
+    this.#storeId = value && text(value)
+    if (checkpoint.storeId !== undefined && checkpoint.storeId !== this.#storeId)
+      refuseCheckpoint('belongs to another store')
+    return checkpoint
+  }
+
+  async attach(version: number): Promise<void> {
+    const { store, runtime } = this.#context
+    const key = storeIdKey(this.#name)
+    const operations = [{ kind: 'put', key, value: utf8(runtime.random.id().toString(36)) }] as const
+    if (this.#storeId === undefined)
+      await store.commit({ comparisons: [{ key, version: absent }], operations })
+    const { position, topic = this.#topic } = await this.ownCheckpoint(version)
+    if (position)
+      await store.put(sqlCheckpointKey(this.#name, version), encodeCheckpoint({ topic, position }))
+  }
+
+  async apply(version: number, { after, next, handle }: ProjectionBatch<SqlTransaction>): Promise<boolean> {
     await this.#ensureTable()
-    return this.#database.transaction(async (sql) => {
+    const isApplied = await this.#database.transaction(async (sql) => {
       const rowKey = [this.#name, version]
       if (after.token === undefined) {
         // The first batch inserts this version's checkpoint row. A concurrent transaction blocks on the insert, and
@@ -56,54 +114,116 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
         const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
         if ((await sql.query(statement, rowKey)).rows.length === 0) return false
         await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
+        const versions = await sql.query(`select version, is_live::text from ${TABLE} where name = $1`, [
+          this.#name,
+        ])
+        for (const each of versions.rows)
+          await shareExtensions(sql, this.#schemaOf(Number(each.version), each.is_live === 'true'))
       }
       const statement = `select position, is_live::text, current_setting('search_path') as path from ${TABLE} where name = $1 and version = $2 for update`
       const [row] = (await sql.query(statement, rowKey)).rows
       if (row === undefined || row.position !== (after.token ?? '')) return false
       const schema = this.#schemaOf(version, row.is_live === 'true')
       await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
-      if (after.token === undefined) await this.#create(sql)
+      if (after.token === undefined) await refuseDrops(sql, () => this.#create(sql))
       await handle(sql)
-      await sql.query(`select set_config('search_path', $1, true)`, [row.path])
-      await sql.query(`update ${TABLE} set position = $3 where name = $1 and version = $2`, [
-        ...rowKey,
-        positionToText(position),
-      ])
+      const leave = `select set_config('search_path', $1, true), pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) as created`
+      const hasCreated = Number((await sql.query(leave, [row.path])).rows[0]!.created) > 0
+      let { objects } = after as Metadata
+      if (after.token === undefined) objects = (await dependentsOf(sql, schema)).map(({ key }) => key)
+      else if (objects !== undefined && hasCreated) {
+        const created = (await dependentsOf(sql, schema)).filter(({ isNew }) => isNew === 'true')
+        objects = [...new Set([...objects, ...created.map(({ key }) => key)])]
+      }
+      const metadata: Metadata = { ...next, storeId: this.#storeId, objects }
+      await sql.query(
+        `insert into ${TABLE} values ($1, $2, $3, false), ($1 || '/metadata', $2, $4, false)
+          on conflict (name, version) do update set position = excluded.position`,
+        [...rowKey, positionToText(next.position), JSON.stringify(metadata)],
+      )
       return true
     })
+    if (isApplied)
+      await this.#context.store.put(sqlCheckpointKey(this.#name, version), encodeCheckpoint(next))
+    return isApplied
   }
 
   async promote(version: number): Promise<void> {
-    // A version that has applied no events has no tables yet.
-    if ((await this.checkpoint(version)).token === undefined) return
     await this.#database.transaction(async (sql) => {
       const statement = `select version from ${TABLE} where name = $1 and is_live for update`
       const [before] = (await sql.query(statement, [this.#name])).rows
       if (Number(before?.version ?? 0) >= version) return
       const live = this.#schemaOf(version, true)
-      if (before !== undefined) {
-        await sql.query(
-          `alter schema "${live}" rename to "${this.#schemaOf(Number(before.version), false)}"`,
-          [],
+      const next = this.#schemaOf(version, false)
+      if (before === undefined) await sql.query(`alter schema "${next}" rename to "${live}"`, [])
+      else {
+        const previous = Number(before.version)
+        await switchSchemas(sql, { live, next, retired: this.#schemaOf(previous, false) })
+        const { objects } = await this.#read(sql, previous)
+        // Without a record of what the previous version created, the objects in its schema only prevent its removal.
+        const blocking = (await this.#foreignObjects(sql, previous)).filter(
+          ({ type, isInside }) => objects !== undefined || isInside === 'false' || type === 'policy',
         )
+        if (blocking.length > 0)
+          refuseArgument(
+            `version ${version} cannot go live, because these objects depend on version ${previous}: ${blocking.map(({ key }) => key).join(', ')}`,
+            `drop them, move them out of the schema ${live}, or create the same index, trigger or policy in ${next}`,
+          )
       }
-      await sql.query(`alter schema "${this.#schemaOf(version, false)}" rename to "${live}"`, [])
       await sql.query(`update ${TABLE} set is_live = (version = $2) where name = $1`, [this.#name, version])
     })
   }
 
   async removeOlder(): Promise<void> {
     const live = await this.live()
-    const rows = await this.#query(`select version from ${TABLE} where name = $1 and version < $2`, [
-      this.#name,
-      live ?? 0,
-    ])
+    await this.releaseEvents(live ?? 0)
+    const rows = await this.#query(
+      `select version from ${TABLE} where name = $1 and version < $2 order by version desc`,
+      [this.#name, live ?? 0],
+    )
     for (const { version } of rows) {
       await this.#database.transaction(async (sql) => {
-        await sql.query(`drop schema if exists "${this.#schemaOf(Number(version), false)}" cascade`, [])
-        await sql.query(`delete from ${TABLE} where name = $1 and version = $2`, [this.#name, version])
+        const schema = this.#schemaOf(Number(version), false)
+        const foreign = await this.#foreignObjects(sql, Number(version))
+        if (foreign.length > 0)
+          refuseArgument(
+            `the schema ${schema} is kept, because the application may own ${listOf(foreign)}`,
+            'drop the schema when you no longer need them',
+          )
+        await sql.query(`drop schema if exists "${schema}" cascade`, [])
+        await sql.query(`delete from ${TABLE} where name in ($1, $1 || '/metadata') and version = $2`, [
+          this.#name,
+          version,
+        ])
       })
     }
+  }
+
+  /** Stops retaining events for the versions before this one. */
+  async releaseEvents(version: number): Promise<void> {
+    const { store } = this.#context
+    for await (const { key } of store.range(prefixRange(sqlCheckpointKey(this.#name, ''))))
+      if (versionOf(key) < version) await store.delete(key)
+  }
+
+  /** Returns what would be lost with a retired version, although it neither created it nor has a live replacement. */
+  async #foreignObjects(sql: SqlTransaction, version: number): Promise<Dependent[]> {
+    const { objects } = await this.#read(sql, version)
+    const known = new Set(objects)
+    for (const { key, type, isInside } of await dependentsOf(sql, this.#schemaOf(version, true)))
+      if (isInside === 'true' && (type !== 'table' || objects === undefined)) known.add(key)
+    return (await dependentsOf(sql, this.#schemaOf(version, false))).filter(({ key }) => !known.has(key))
+  }
+
+  async #read(sql: SqlTransaction, version: number): Promise<Checkpoint & Metadata> {
+    const statement = `select position from ${TABLE} where name in ($1, $1 || '/metadata') and version = $2
+      and exists (select from ${TABLE} where name = $1 and version = $2) order by length(name)`
+    const [token, metadata = '{}'] = (await sql.query(statement, [this.#name, version])).rows.map(
+      ({ position }) => String(position),
+    )
+    return token === undefined
+      ? { token }
+      : { ...JSON.parse(metadata), position: positionFromText(token), token }
   }
 
   /** Projection names contain only letters, digits and "-", so the result is safe in a quoted identifier. */

@@ -2,7 +2,7 @@ import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { internal } from '../../foundation/internal.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
-import { limits } from '../../ports/key-value/limits.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -63,19 +63,18 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   async checkpoint(version: number): Promise<Checkpoint> {
     const key = checkpointKey(this.#name, version)
     const { value, version: token } = await this.#context.store.get(key)
-    return { position: value === undefined ? undefined : readCheckpoint(key, value).position, token }
+    return { ...(value && readCheckpoint(key, value)), token }
   }
 
   async apply(
     version: number,
-    { after, position, leadership, handle }: ProjectionBatch<View<Row>>,
+    { after, next, timeoutMs, leadership, handle }: ProjectionBatch<View<Row>>,
   ): Promise<boolean> {
     const { store } = this.#context
     const rows = this.keyspace(version)
     const key = checkpointKey(this.#name, version)
-    const operations = [
-      { kind: 'put', key, value: encodeCheckpoint({ topic: this.#source, position }) },
-    ] as const
+    if (after.position === undefined) await this.#checkIsUnused(version)
+    const operations = [{ kind: 'put', key, value: encodeCheckpoint(next) }] as const
     const checkpoint = claimOf(store, [{ key, version: after.token as Version }], leadership.signal, {
       operations,
       confirmed: () => undefined,
@@ -86,7 +85,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
           await handle(viewOf(tx, rows))
           tx.confirm(checkpoint)
         },
-        { holding: leadership },
+        { holding: leadership, timeoutMs },
       )
       return true
     } catch (error) {
@@ -101,7 +100,11 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     const key = liveKey(this.#name)
     const { value, version: ifVersion } = await this.#context.store.get(key)
     if (value !== undefined && Number(text(value)) >= version) return
-    await this.#context.store.put(key, utf8(String(version)), { ifVersion })
+    const { committed } = await this.#context.store.commit({
+      comparisons: [{ key, version: ifVersion }],
+      operations: [{ kind: 'put', key, value: utf8(String(version)) }],
+    })
+    if (!committed) await this.promote(version)
   }
 
   async removeOlder(): Promise<void> {
@@ -112,7 +115,6 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       const version = versionOf(key)
       if (version >= live) continue
       await this.#removeAll(this.keyspace(version)[internal].range({}))
-      await store.delete(stuckKey(this.#name, version))
       await store.delete(key)
     }
   }
@@ -127,6 +129,18 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     // Neither key can ever exist: projection versions start at 1, and the byte 0xff occurs in no UTF-8 string.
     const unusedRow = concatBytes([keyspacePrefix(this.keyspace(version).name), Uint8Array.of(0xff)])
     return [checkpointKey(this.#name, 0), unusedRow]
+  }
+
+  /** The first checkpoint makes a keyspace the projection's own, so rows that precede it are the application's. */
+  async #checkIsUnused(version: number): Promise<void> {
+    const rows = this.keyspace(version)
+    for await (const _ of this.#context.store.range(rows[internal].range({}), { limit: 1 })) {
+      if ((await this.checkpoint(version)).position !== undefined) return
+      refuseArgument(
+        `the projection needs the keyspace ${rows.name}, which has rows that it did not write`,
+        'choose another name or version for the projection',
+      )
+    }
   }
 
   async #removeAll(range: KeyRange): Promise<void> {

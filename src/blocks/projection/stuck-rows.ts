@@ -1,6 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
-import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { PROJECTIONS } from './checkpoint-rows.ts'
@@ -19,10 +19,19 @@ export interface Stuck {
 
 export const STUCK_TTL_MS = 24 * 60 * 60_000
 
+/** The `+` puts the row outside the range that the users of topics may read. */
 export const stuckKey = (projection: string, version: number | ''): Uint8Array =>
-  utf8(`${PROJECTIONS}${projection}\0stuck\0${version}`)
+  utf8(`${PROJECTIONS}+${projection}\0stuck\0${version}`)
 
-export const stuckRange = (projection: string): KeyRange => prefixRange(stuckKey(projection, ''))
+/** Lists the rows of a projection, including those that earlier releases store without the `+`. */
+export async function* stuckRows(
+  store: KeyValueStore,
+  projection: string,
+  options?: ReadOptions,
+): AsyncIterable<StoredRow> {
+  yield* store.range(prefixRange(utf8(`${PROJECTIONS}${projection}\0stuck\0`)), options)
+  yield* store.range(prefixRange(stuckKey(projection, '')), options)
+}
 
 export const encodeStuck = (stuck: Stuck): Uint8Array => utf8(JSON.stringify(stuck))
 

@@ -3,7 +3,6 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { queueRange } from '../lock/waiter.ts'
 import { checkpointKey, liveKey, liveVersion } from './checkpoint-rows.ts'
-import { stuckKey } from './stuck-rows.ts'
 
 interface ViewOwner {
   readonly name: string
@@ -58,7 +57,7 @@ export async function deleteViewMetadata(
   const owner = await viewOwner(store, keyspace, call)
   if (owner === undefined) return
   const { name, version } = owner
-  const keys = [checkpointKey(name, version), stuckKey(name, version)]
+  const keys = [checkpointKey(name, version)]
   if ((await liveVersion(store, name, call)) === version) keys.push(liveKey(name))
   await store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) }, call)
 }

@@ -6,8 +6,10 @@ import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-valu
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
 import type { PublishedEvent } from './event.ts'
+import { hasStreams, refusePublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** A page of events ends once this many bytes have been read. */
 const PAGE_BYTES = 2_000_000
@@ -128,4 +130,14 @@ export async function readDeadEvent(
   const key = rows.deadLetter(placeOf(position))
   const { value, version } = await store.get(key, call)
   return value && deadEventOf(store, rows, { key, value, version })
+}
+
+/** Throws `invalid` if publishing to the topic would add to the events of an event store. */
+export async function checkNoEventStore(
+  store: KeyValueStore,
+  log: EventLog,
+  topic: string,
+  call: CallOptions,
+): Promise<void> {
+  if (log instanceof StoredEventLog && (await hasStreams(store, topic, call))) refusePublishing(topic)
 }

@@ -5,6 +5,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
+import { hasStreams } from './event-store-topic.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
@@ -98,11 +99,7 @@ export async function logOf(
   options: ReadOptions,
 ): Promise<EventLog> {
   if (log instanceof StoredEventLog) return log
-  const hasStreams = async (): Promise<boolean> => {
-    for await (const _ of listNames(store, `+stream\0${topic}\0`, options)) return true
-    return false
-  }
-  return (await falseIfForbidden(hasStreams())) ? new StoredEventLog(store, options) : log
+  return (await hasStreams(store, topic, options)) ? new StoredEventLog(store, options) : log
 }
 
 /**

@@ -11,6 +11,7 @@ import { rangeOfRow } from '../core/rows/await-row.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { keepKey } from './abandoned-topics.ts'
 import { deleteSchema } from './async-api/event-schema.ts'
+import { hasStreams } from './event-store-topic.ts'
 import { checkNoMembers, deleteGroup } from './group/forget-group.ts'
 import { GroupRows } from './group/group-rows.ts'
 import { outboxDeadLetterRange } from './outbox-dead-letters.ts'
@@ -29,7 +30,12 @@ export async function removeTopic(
   // Test for write access to the topic by deleting row 0 of its log, which never exists. A user who may only consume
   // thus fails here, before any consumer group is deleted.
   await store.delete(numberedKey(utf8(`+topic\0${topic}\0`), 0), options)
-  await checkNoEventStore(store, topic, options)
+  // The projections of an event store are rebuilt from its topic.
+  if (await hasStreams(store, topic, options))
+    refuseArgument(
+      `the topic ${topic} holds the events of the event store ${topic}`,
+      'use trim to remove old events',
+    )
   const { start, end } = await log.extent(topic, options)
   if (countBetween(start, end) > 0) await checkCanTrim(log, topic)
   const groups: GroupRows[] = []
@@ -91,20 +97,6 @@ async function deleteIfAllowed(
     // A user who may remove a topic may lack access to the outbox, and on nodes of an earlier release to `+keep`.
     if (!hasCode(error, 'forbidden')) throw error
     return false
-  }
-}
-
-/** Throws `invalid` if the topic belongs to the event store of the same name, whose projections are rebuilt from it. */
-async function checkNoEventStore(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
-  try {
-    for await (const _ of store.range(prefixRange(utf8(`+stream\0${name}\0`)), { ...options, limit: 1 }))
-      refuseArgument(
-        `the topic ${name} holds the events of the event store ${name}`,
-        'use trim to remove old events',
-      )
-  } catch (error) {
-    // A user who may remove a topic may lack read access to event stores. The check is then skipped.
-    if (!hasCode(error, 'forbidden')) throw error
   }
 }
 

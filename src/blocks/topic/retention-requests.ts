@@ -7,7 +7,7 @@ import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { awaitRow } from '../core/rows/await-row.ts'
-import { handledByAllGroups, type TrimContext, trimTopic } from './trim.ts'
+import { handledByAll, type TrimContext, trimTopic } from './trim.ts'
 
 // Trimming on behalf of publishers. A user with only the role `publisher` can read neither events nor the offsets of
 // groups, so it cannot apply the retention period `keepMs` itself. It writes a request row, and the cluster's leader
@@ -81,7 +81,7 @@ export async function serveRetentionRequest(
     const row = decode(value)
     if (row.kind === 'handled') isRequest = false
     else if (row.kind === 'offsets') {
-      const before = await handledByAllGroups(context.store, topic, positionFromText(row.end))
+      const before = await handledByAll(context.store, topic, positionFromText(row.end))
       response = { kind: 'handled', before: positionToText(before) }
     } else if (row.kind === 'trim' && row.keepMs > 0)
       await trimTopic(context, topic, { olderThanMs: row.keepMs })

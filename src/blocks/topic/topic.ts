@@ -28,6 +28,7 @@ import { isDureTx } from '../transaction/open-transaction.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
+import { checkNotReserved } from './event-store-topic.ts'
 import { createGroup } from './group/create-group.ts'
 import { type DeadEvent, deadLetters, type EventCodec } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
@@ -314,7 +315,7 @@ export class Topic<Data> {
 
   /**
    * Deletes a consumer group, so that events are no longer retained for it. Returns false if the group does not exist.
-   * Rejects while the group has members or dead letters.
+   * Rejects while the group has members, dead letters or pending replays.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
     checkResourceName('group', group)
@@ -387,6 +388,7 @@ export class Topic<Data> {
   }
 
   async #createEvent(data: Data): Promise<NewEvent> {
+    checkNotReserved(this.#context, this.name)
     this.#checkRetention()
     const { schema } = this.#codec
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)

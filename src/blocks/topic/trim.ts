@@ -5,7 +5,9 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { appliedByAllProjections } from '../projection/checkpoint-rows.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -22,7 +24,7 @@ const names: Names<TrimOptions> = { olderThanMs: true, upTo: true }
 export type TrimContext = Pick<TopicContext, 'store' | 'log' | 'runtime'>
 
 /** Returns the position before which every consumer group has handled all events, capped at `end`. */
-export async function handledByAllGroups(
+async function handledByAllGroups(
   store: KeyValueStore,
   topic: string,
   end: LogPosition,
@@ -40,12 +42,28 @@ export async function handledByAllGroups(
   return before
 }
 
-/** Removes events that every group has handled, and returns how many. */
+/** Like `handledByAllGroups`, for both groups and projections. */
+export async function handledByAll(
+  store: KeyValueStore,
+  topic: string,
+  end: LogPosition,
+): Promise<LogPosition> {
+  const before = await handledByAllGroups(store, topic, end)
+  try {
+    return await appliedByAllProjections(store, topic, before)
+  } catch (error) {
+    // The roles that read a topic's groups also read checkpoints, except on nodes of an earlier release.
+    if (!hasCode(error, 'forbidden')) throw error
+    return before
+  }
+}
+
+/** Removes events that every group and projection has handled, and returns how many. */
 export async function trimTopic(
   { store, log, runtime }: TrimContext,
   topic: string,
   options: TrimOptions,
-  handledBefore = (end: LogPosition): Promise<LogPosition> => handledByAllGroups(store, topic, end),
+  handledBefore = (end: LogPosition): Promise<LogPosition> => handledByAll(store, topic, end),
 ): Promise<number> {
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options

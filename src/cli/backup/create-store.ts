@@ -7,6 +7,7 @@ import {
   openSync,
   readdirSync,
   renameSync,
+  rmdirSync,
   rmSync,
 } from 'node:fs'
 import { cp } from 'node:fs/promises'
@@ -89,7 +90,7 @@ export interface CreatedStore {
 export async function createStore(options: CreateOptions): Promise<CreatedStore> {
   const { into } = options
   // Check again that the directory is empty: the caller may have checked long ago, and the cleanup after an error
-  // removes everything in it.
+  // would remove a store in it.
   if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
   // Handles an error on the storage engine's background thread. There is no promise to reject, so remove the partial
@@ -237,13 +238,19 @@ function finish(staging: string, into: string): void {
   syncName(into)
 }
 
-/**
- * Removes everything that a failed restore has written. Deleting the whole content is safe, because the directory was
- * empty when the restore started.
- */
+/** Removes what a failed restore has written. Files that others have put into the directory since it started remain. */
 function cleanUp(into: string, isNew: boolean): void {
-  if (isNew) return rmSync(into, { recursive: true, force: true })
-  for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })
+  if (!existsSync(into)) return
+  removeMoved(into)
+  rmSync(join(into, UNFINISHED_RESTORE), { recursive: true, force: true })
+  if (isNew && readdirSync(into).length === 0) rmdirSync(into)
+}
+
+/** Removes the parts of a store that an unfinished attempt has already moved into place. */
+export function removeMoved(into: string): void {
+  for (const name of readdirSync(into))
+    if (/^(log|tables|identity|node-\d+|cluster\.json(\.new)?)$/.test(name))
+      rmSync(join(into, name), { recursive: true, force: true })
 }
 
 /** Calls fsync on a file or a directory. */

@@ -1,9 +1,10 @@
-import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest'
 import { ResumingSeeder } from '../../cluster/node/backup/seed-table.ts'
 import { open } from '../../entries/index.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })
@@ -84,4 +85,13 @@ test('a copy with another number of nodes starts over', async () => {
   const to = join(root, 'resized')
   await interruptedCopy(source, to, '--nodes', '2')
   expect(await copy(source, to, '--embedded')).toMatchObject({ rows: PAGES, resumed_rows: 0 })
+})
+
+test('a copy that resumes and then fails removes only its own files', async () => {
+  const to = join(root, 'shared')
+  await interruptedCopy(source, to, '--embedded')
+  writeFileSync(join(to, 'notes.txt'), 'mine')
+  vi.spyOn(ResumingSeeder.prototype, 'add').mockRejectedValue(new DureError('disk', 'the disk is full'))
+  expect((await runInProcess(['copy', '--from', source, '--to', to, '--embedded'])).code).not.toBe(0)
+  expect(readdirSync(to)).toEqual(['notes.txt'])
 })

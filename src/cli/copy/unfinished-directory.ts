@@ -4,7 +4,7 @@ import { restoredPositions, tablesKey } from '../../cluster/node/backup/seed-dir
 import type { RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
 import { UNFINISHED_RESTORE } from '../../cluster/storage/identity/unfinished-restore.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { requireEmpty } from '../backup/create-store.ts'
+import { removeMoved, requireEmpty } from '../backup/create-store.ts'
 import type { DirectoryTarget } from './target-options.ts'
 
 // While `dure copy` writes a directory, its output is in the subdirectory `unfinished-restore`. This module manages the
@@ -65,7 +65,7 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
   const layout = layoutOf(nodes)
   const earlier: Layout | undefined = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
   // Remove any node directories that an earlier attempt had already moved out of `staging` when it was killed.
-  removeAllBut(dirname(staging), UNFINISHED_RESTORE)
+  removeMoved(dirname(staging))
   if (earlier?.groups !== layout.groups || earlier.indexes.some((index, i) => index > layout.indexes[i]!)) {
     // Remove the layout file first, so that partly removed tables are never resumed after a crash.
     rmSync(file, { force: true })

@@ -3,6 +3,10 @@ import { type Access, keysWithPrefix, type Permission, rowsOf } from './permissi
 
 export const RELAY_ELECTION = 'dure-outbox'
 
+/** Retention reads the checkpoints of all projections. The range omits their errors (`+name`), which may quote events. */
+export const PROJECTION_CHECKPOINTS = { from: utf8('+projection\0,'), to: utf8('+projection\x01') }
+const readCheckpoints: Permission = { ...PROJECTION_CHECKPOINTS, access: 'read' }
+
 export const publisherOf = (topic: string): readonly Permission[] => [
   rowsOf('+topic', topic, 'append'),
   // For a topic kept in Kafka, a publisher appends to the topic's outbox in the store, from which events are relayed.
@@ -17,6 +21,7 @@ export const publisherOf = (topic: string): readonly Permission[] => [
 export const consumerOf = (topic: string): readonly Permission[] => [
   rowsOf('+topic', topic, 'read'),
   rowsOf('+group', topic, 'write'),
+  readCheckpoints,
 ]
 
 /**
@@ -28,7 +33,10 @@ export function blockPermissions(space: string, name: string, access: Access): r
 }
 
 const dependencies: Readonly<Record<string, (name: string, access: Access) => readonly Permission[]>> = {
-  '+topic': (name, access) => ['+group', '+published', '+keep'].map((space) => rowsOf(space, name, access)),
+  '+topic': (name, access) => [
+    ...['+group', '+published', '+keep'].map((space) => rowsOf(space, name, access)),
+    ...(access === 'watch' ? [] : [readCheckpoints]),
+  ],
   '+outbox': (name, access) => [
     rowsOf('+topic', `+${name}`, access),
     // Only the wildcard role (`+outbox/*`) may run for election as the outbox relay, because the elected relay
@@ -50,6 +58,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
       : blockPermissions('+topic', name, access),
   '+projection': (name, access) => [
     rowsOf('+election', `projection/${withSuffixes(name, '/')}`, access),
+    rowsOf('+projection', `+${name}`, access),
     ...versionsOf(name, access),
   ],
   '+limiter': (name, access) => [rowsOf('+priority\0+limiter', name, access)],

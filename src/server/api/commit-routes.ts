@@ -16,7 +16,7 @@ import { heldLock } from './lock-routes.ts'
 import { type Route, route } from './route.ts'
 import { newRun, remoteSaga, runParams, sagaParams, signal } from './saga-routes.ts'
 import { identifier, queueParams, resourceName, topicParams } from './schemas.ts'
-import { newEvent, refuseExternalTopic, topicWithKey } from './topic-routes.ts'
+import { checkPublishable, newEvent, topicWithKey } from './topic-routes.ts'
 import { confirmedJob } from './worker-routes.ts'
 
 const listOf = <Item extends z.ZodType>(item: Item, description: string) =>
@@ -153,7 +153,7 @@ export const commitRoutes: readonly Route[] = [
     async handle({ dure, overview, user, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
       const topics = new Set(body.events.map(({ topic }) => topic))
-      await Promise.all([...topics].map((topic) => refuseExternalTopic(overview, topic, call)))
+      await Promise.all([...topics].map((topic) => checkPublishable(overview, topic, call)))
       return transactOnce<z.output<typeof commitResult>>(
         { idempotencyKey, scope: ['commit', user], body },
         (key, record) =>

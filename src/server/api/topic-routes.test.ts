@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { StreamRows } from '../../blocks/event-store/stream-rows.ts'
 import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
 import { testDure } from '../../entries/testing.ts'
 import { utf8 } from '../../foundation/bytes.ts'
@@ -70,4 +71,11 @@ test.for([
   expect(await call('POST /v1/commit', { events: [{ topic: 'orders', data: 1 }] })).toMatchObject(refused)
   expect(await call(`GET ${ORDERS}/events`)).toMatchObject(refused)
   expect((await call(`GET ${ORDERS}`)).body).toMatchObject({ events: 0, is_external: true })
+})
+
+test("publishing to the topic of another process's event store is refused", async () => {
+  await using dure = await testDure()
+  await dure.store.put(new StreamRows('orders', 'o-1').head, utf8('{"length":1,"snapshotAt":0}'))
+  const { body } = await callApi(dure)(`POST ${ORDERS}/events`, { data: 1 })
+  expect(body).toMatchObject({ code: 'invalid', message: expect.stringContaining('append with decide') })
 })

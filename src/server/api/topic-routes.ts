@@ -2,7 +2,12 @@ import { isDeepStrictEqual } from 'node:util'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
-import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/admin.ts'
+import {
+  checkNoEventStore,
+  readDeadEvent,
+  readDeadEventPage,
+  readEventPage,
+} from '../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -109,12 +114,18 @@ export const topicWithKey = (dure: Dure, name: string, key: string | undefined):
  * Throws `unsupported` if the topic is in Kafka and this server is not connected to Kafka. An event published here
  * would go to Dure's own store, and never reach the topic's consumers.
  */
-export async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
+async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
   throw new DureError(
     'unsupported',
     `the events of topic ${topic} are in Kafka, which this server is not connected to: use Kafka directly, dure dashboard --kafka, or the API of an application that was opened with "events"`,
   )
+}
+
+/** Throws unless this server may publish to the topic. Only the store knows whether it belongs to an event store. */
+export async function checkPublishable(dure: Dure, topic: string, call: CallOptions): Promise<void> {
+  await refuseExternalTopic(dure, topic, call)
+  await checkNoEventStore(dure.store, dure[internal].log, topic, call)
 }
 
 /**
@@ -214,7 +225,7 @@ export const topicRoutes: readonly Route[] = [
     acceptsIdempotencyKey: true,
     response: topicEvent.pick({ cursor: true }),
     async handle({ dure, overview, params: { topic }, body, call, idempotencyKey }) {
-      await refuseExternalTopic(overview, topic, call)
+      await checkPublishable(overview, topic, call)
       const { cursor } = await topicWithKey(dure, topic, body.key).publish(body.data, {
         idempotencyKey,
         ...call,

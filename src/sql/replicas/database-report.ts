@@ -32,6 +32,12 @@ export class DatabaseReporter {
         `${where}: the functions that report WAL positions are denied, as they are on Aurora, so replication lag cannot be measured and reads go to the primary. Grant EXECUTE on them, or remove the replicas from the options`,
       )
     }
+    for (const { name } of servers.filter(({ leftOut }) => leftOut === 'another-database')) {
+      logOf(this.#context).warnOnce(
+        { event: 'replicas-unused', where: `replica ${name}` },
+        `replica ${name} holds another database than ${database}, so it is not used. Correct its URL`,
+      )
+    }
     const nowMs = runtime.clock.monotonicMs()
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return
     this.#reportedAtMs = nowMs

@@ -1,5 +1,6 @@
 import { type Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Probe } from './probe.ts'
+import { ReadBarriers } from './read-barriers.ts'
 import type { ServerReport } from './server-table.ts'
 import { SpeculativeReads, type SpeculativeResult } from './speculative-reads.ts'
 
@@ -43,6 +44,7 @@ export abstract class PooledServer<Client extends object> {
   /** Host, port and database, without credentials. */
   readonly name: string
   readonly probe: Probe
+  readonly barriers: ReadBarriers
   /** The number of reads served since this object was created. */
   reads = 0
   failed = 0
@@ -61,6 +63,7 @@ export abstract class PooledServer<Client extends object> {
   constructor(name: string, probe: Probe) {
     this.name = name
     this.probe = probe
+    this.barriers = new ReadBarriers(probe)
     this.#speculative = new SpeculativeReads(probe)
   }
 

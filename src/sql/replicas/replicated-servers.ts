@@ -1,5 +1,6 @@
 import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { handlerScopes } from '../../foundation/handler-scope.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../ports/sql/database-server.ts'
 import {
@@ -93,8 +94,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   /** Runs a read on a replica that has replayed the session's writes, or else on the primary. */
   read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     const { session } = this
+    const barrier = this.all.length > 1 && (handlerScopes.getStore() ?? session.barrier)
+    if (barrier) return this.#readAfter(barrier, read, session)
     return this.#isReady
-      ? this.#route(read, session, this.#usedAtMs)
+      ? this.#route(read, session, this.#requiredPosition(session), this.#usedAtMs)
       : this.ready().then(() => this.#route(read, session))
   }
 
@@ -264,6 +267,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
         this.table.recordReport(index, report, sentAtMs)
         await this.refreshMetadata(server)
         if (this.table.primary !== index) return
+        // Wait for the first server, which determines the database that the others must hold.
+        if (this.table.reportOf(0) === undefined && this.all[0]!.problem === undefined) return
         this.#polledAtMs = sentAtMs
         primary.resolve()
       } catch (error) {
@@ -341,12 +346,30 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return best === undefined ? [] : next === undefined ? [best.index] : [best.index, next.index]
   }
 
+  /** Runs a read that also sees everything committed before `barrier` was created. */
+  async #readAfter<Result extends object>(
+    barrier: object,
+    read: Read<Client, Result>,
+    session: SqlSession,
+  ): Promise<Result> {
+    await this.ready()
+    const primary = this.all[this.table.primary ?? -1]
+    const epoch = this.table.primaryReport?.position.epoch ?? 0
+    const at = primary?.problem ? undefined : await primary?.barriers.positionOf(barrier, epoch)
+    const own = this.#requiredPosition(session)
+    // Without a primary, a request still has the position in its cookie. A handler has none.
+    if (at === undefined) return this.#route(read, session, barrier === session.barrier ? own : 'primary')
+    if (own === 'primary' || epoch !== this.table.primaryReport?.position.epoch)
+      return this.#route(read, session, 'primary')
+    return this.#route(read, session, own !== undefined && own.at > at ? own : { epoch, at })
+  }
+
   #route<Result extends object>(
     read: Read<Client, Result>,
     session: SqlSession,
+    need = this.#requiredPosition(session),
     nowMs?: number,
   ): Promise<Result> {
-    const need = this.#requiredPosition(session)
     const isSingleServer = this.all.length === 1 && this.table.primary === 0
     const byPrimary = () => this.#readWithFailover(read, session, need)
     if (need === 'primary' || isSingleServer || this.isPinnedToPrimary) return byPrimary()
@@ -364,6 +387,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       try {
         return await this.#readFromPrimary(read, session, need === 'primary')
       } catch (error) {
+        if (this.isFinal(error)) throw error
         // A read is safe to retry, and a new primary may appear soon.
         if (attempt < READ_ATTEMPTS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
           // A stopping server closes all pooled connections, so an immediate retry would pick another broken one.
@@ -397,7 +421,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
         this.#readFrom(index, need, waitMs, read, (error, found) => {
           if (found === 'too-old') resolve(otherwise())
           else if (found !== undefined) resolve(found)
-          else if (this.isFinal(error)) reject(error)
+          // A timeout of the probe is the server's failure, not the read's.
+          else if (this.isFinal(error) && error !== this.all[index]!.problem) reject(error)
           else {
             this.#recordFailure(this.all[index]!, error)
             attempt(attemptIndex + 1)
@@ -449,17 +474,13 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       throw error
     } finally {
       server.release(client, isToEnd)
-      this.#countPrimary()
+      server.reads++
     }
   }
 
   /** Records in the session the primary's log position that covers its commits, for read-your-writes. */
   recordWrite({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
     session.recordWrite(system, { epoch: position.epoch, at }, instance)
-  }
-
-  #countPrimary(): void {
-    if (this.table.primary !== undefined) this.all[this.table.primary]!.reads++
   }
 
   #recordFailure(server: Server, error: unknown): void {

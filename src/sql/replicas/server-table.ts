@@ -8,6 +8,8 @@ const UNRELATED_EPOCH = -1
 export interface ServerReport {
   /** An identifier that a primary and all of its replicas share. */
   readonly system: string
+  /** The name of the database, if `system` does not depend on it. */
+  readonly database?: string
   /**
    * Distinguishes this server from others with the same `system`, such as clones. May change when the server restarts.
    */
@@ -104,6 +106,7 @@ export class ServerTable {
   exclusionReason(index: number, nowMs: number): LeftOut | undefined {
     const { report, isUnreachable, mismatch } = this.#servers[index]!
     if (isUnreachable || report === undefined) return 'away'
+    if (mismatch === 'another-database') return mismatch
     const primary = this.primaryReport
     if (report.hidesPosition || primary?.hidesPosition) return 'no-position'
     // Without a primary, lag cannot be measured, and a stale read is better than none.
@@ -124,16 +127,16 @@ export class ServerTable {
    */
   #choosePrimary(): void {
     const before = this.#primary
-    if (this.primaryReport?.isPrimary === false) this.#primary = undefined
     const hasEpochs = this.#servers.every(({ report }) => report?.hidesPosition !== true)
     const rank = (index: number | undefined): number => {
       const { report, isUnreachable } = this.#servers[index ?? -1] ?? {
         report: undefined,
         isUnreachable: true,
       }
-      if (report?.isPrimary !== true) return -1
+      if (report?.isPrimary !== true || isForeign(report, this.reportOf(0))) return -1
       return (report.isUnordered || !hasEpochs ? 0 : 2 * report.position.epoch) + (isUnreachable ? 0 : 1)
     }
+    if (rank(this.#primary) < 0) this.#primary = undefined
     for (const index of this.#servers.keys()) {
       if (rank(index) > rank(this.#primary)) this.#primary = index
     }
@@ -143,8 +146,8 @@ export class ServerTable {
 
   #mismatchOf(report: ServerReport): LeftOut | undefined {
     const primary = this.primaryReport
+    if (isForeign(report, this.reportOf(0) ?? primary)) return 'another-database'
     if (primary === undefined) return undefined
-    if (report.system !== primary.system) return 'another-database'
     return this.#positionOf(report).epoch === primary.position.epoch ? undefined : 'another-epoch'
   }
 
@@ -166,4 +169,11 @@ export class ServerTable {
     const held = this.#samples.findLast((sample) => isReached(sample.position, position))
     if (held !== undefined) server.freshAtMs = Math.max(server.freshAtMs, held.atMs)
   }
+}
+
+/** Whether a server holds another database than `own`, the server that was configured as the primary. */
+function isForeign(report: ServerReport, own: ServerReport | undefined): boolean {
+  if (own === undefined) return false
+  if (report.database !== own.database) return true
+  return !report.hidesPosition && !own.hidesPosition && report.system !== own.system
 }

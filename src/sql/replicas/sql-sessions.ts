@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { randomBytes } from 'node:crypto'
 import { InstancePositions } from './instance-positions.ts'
 import { formatPosition, type Position, parsePosition } from './position.ts'
 
@@ -14,6 +15,8 @@ const UNKNOWN: Position = { epoch: 0, at: 0n }
  * are at least as recent.
  */
 export class SqlSession {
+  /** Created when this process first saw the session's cookie. See `ReadBarriers`. */
+  readonly barrier: object | undefined
   readonly #positions = new Map<string, Position>()
   readonly #instances = new Map<string, InstancePositions>()
   readonly #inDoubt = new Set<string>()
@@ -23,7 +26,8 @@ export class SqlSession {
    * Restores a session from its `toString`. The input is untrusted, so malformed parts are ignored; at worst it can
    * send reads to the primary.
    */
-  constructor(text = '') {
+  constructor(text = '', barrier?: object) {
+    this.barrier = barrier
     if (text.length > COOKIE_LENGTH_MAX) return
     let last: string | undefined
     for (const part of text.split('~')) {
@@ -110,10 +114,14 @@ export class SqlSession {
 /** Minimum cookie lifetime. The cookie must last as long as a replica may lag. */
 const KEPT_MS_MIN = 60_000
 const NAME = 'dure-session'
+/** The last part of a cookie, which identifies the response that set it. */
+const RESPONSE_ID = /~\.([0-9a-f]{12})$/
+const BARRIERS_MAX = 10_000
 
 /** Propagates sessions across awaits with `AsyncLocalStorage`, and across a visitor's requests with a cookie. */
 export class SqlSessions {
   readonly #current = new AsyncLocalStorage<SqlSession>()
+  readonly #barriers = new Map<number, object>()
   #keptMs = KEPT_MS_MIN
 
   get current(): SqlSession | undefined {
@@ -131,13 +139,24 @@ export class SqlSessions {
   /** The session of a request, from its cookie or, for API clients, a header of the same name. */
   of(header: (name: string) => string | undefined): SqlSession {
     const cookie = header('cookie')?.match(/(?:^|;\s*)dure-session=([^;]*)/)?.[1]
-    return new SqlSession(header(NAME) ?? cookie)
+    const [text, id] = (header(NAME) ?? cookie ?? '').split(RESPONSE_ID)
+    return new SqlSession(text, id === undefined ? undefined : this.#barrierOf(Number.parseInt(id, 16)))
+  }
+
+  /**
+   * A slow response can replace a cookie that held later writes. Those committed before the visitor first sent the
+   * replacement, so a barrier from that moment, or any later one, covers them.
+   */
+  #barrierOf(responseId: number): object {
+    if (this.#barriers.size >= BARRIERS_MAX) this.#barriers.clear()
+    if (!this.#barriers.has(responseId)) this.#barriers.set(responseId, {})
+    return this.#barriers.get(responseId)!
   }
 
   /** The response headers that carry the session to the next request. Empty if the session has not changed. */
   headersFor(session: SqlSession): readonly (readonly [string, string])[] {
     if (!session.isChanged) return []
-    const text = session.toString()
+    const text = `${session}~.${randomBytes(6).toString('hex')}`
     const maxAge = Math.ceil(this.#keptMs / 1_000)
     return [
       ['set-cookie', `${NAME}=${text}; Max-Age=${maxAge}; Path=/; HttpOnly; SameSite=Lax`],

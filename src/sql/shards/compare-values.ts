@@ -39,3 +39,7 @@ function scaled(...values: readonly [unknown, unknown]): readonly [bigint, bigin
   const [left, right] = parts.map(([whole, fraction]) => BigInt(whole + fraction.padEnd(digits, '0')))
   return [left!, right!, digits]
 }
+
+/** Removes trailing zeros, so that 1.50 and 1.5 fall into the same group. */
+export const normalizeDecimal = (value: unknown): string =>
+  String(value).replace(/\.0+$|(\.\d*[1-9])0+$/, '$1')

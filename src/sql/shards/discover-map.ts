@@ -47,7 +47,12 @@ export function discoverMap(
     changedAt[shard] = version
     places[shard] = [position.epoch, String(position.at)]
   }
-  const known = { changedAt, places, ...(stored?.tables && { tables: stored.tables }) }
+  const known = {
+    changedAt,
+    places,
+    ...(stored?.tables && { tables: stored.tables }),
+    ...(stored?.unverified && { unverified: stored.unverified }),
+  }
   const unowned = owners.flatMap((owner, slot) => (owner === undefined ? [slot] : []))
   if (unowned.length === 0)
     return { ...known, version: Math.max(newest, stored?.version ?? 1), slots: owners as string[] }

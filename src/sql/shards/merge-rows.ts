@@ -14,7 +14,8 @@ export interface ValueRules<Result extends ShardResult> {
    * Returns a comparator that sorts a column as the database does. Throws if that order cannot be reproduced reliably.
    */
   readonly comparatorFor: (key: SortKey, results: readonly Result[], isBinary: boolean) => Compare
-  readonly isNumber: (field: Result['fields'][number]) => boolean
+  /** Normalizes a value, so that values that the database groups together have the same JSON. */
+  readonly groupKeyOf: (value: unknown, field: Result['fields'][number]) => unknown
 }
 
 export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
@@ -75,14 +76,13 @@ function combineRows<Result extends ShardResult>(
   const combiners = Object.entries(combine).map(
     ([column, how]) => [column, combinerFor(column, how, results, rules)] as const,
   )
-  const numbers = new Set(results[0]!.fields.filter(rules.isNumber).map(({ name }) => name))
+  const fields = new Map(results[0]!.fields.map((field) => [field.name, field]))
   const groups = new Map<string, Record<string, unknown>>()
   for (const row of rows) {
     const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
-    // Build the group key with normalized numbers, so that 1.50 and 1.5 fall into the same group.
     const name = JSON.stringify(
       others.map(([column, value]) =>
-        numbers.has(column) ? String(value).replace(/\.0+$|(\.\d*[1-9])0+$/, '$1') : value,
+        fields.has(column) ? rules.groupKeyOf(value, fields.get(column)!) : value,
       ),
     )
     const group = groups.get(name)

@@ -1,5 +1,5 @@
 import { refuseMerge } from './refuse-merge.ts'
-import { hasShardedSource } from './row-source.ts'
+import { isUnlinked, type Reference, RowSources, refuseCopies } from './row-source.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
 import type { ShardResult } from './shard-result.ts'
 
@@ -83,6 +83,8 @@ export interface MergePlan {
    * be merged exactly.
    */
   readonly divides?: boolean
+  /** The names from which a grouped value may get its collation. */
+  readonly collatable?: Words
 }
 
 const PLANS_MAX = 1_000
@@ -105,18 +107,34 @@ interface KnownPlan {
  * Rejects a statement whose per-shard results may not merge into the correct overall result. Returns a plan for each
  * shard's result.
  */
-export function checkMergeable(
+export async function checkMergeable(
   results: readonly ShardResult[],
   options: MergeOptions,
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
+  readReferences: () => Promise<readonly Reference[]>,
+): Promise<readonly MergePlan[]> {
+  const plansWith = (references: readonly Reference[]) =>
+    checkEach(results, (result) => checkResult(result, options, aggregates, grammar, tables, references))
+  try {
+    return plansWith([])
+  } catch (error) {
+    // Most statements need no foreign keys, and a plan that does is cached.
+    if (!isUnlinked(error)) throw error
+    return plansWith(await readReferences())
+  }
+}
+
+function checkEach(
+  results: readonly ShardResult[],
+  check: (result: ShardResult) => MergePlan,
 ): readonly MergePlan[] {
   const first = results[0]!
-  const plan = checkResult(first, options, aggregates, grammar, tables)
+  const plan = check(first)
   return results.map((result) => {
     const isSame = result.text === first.text && result.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkResult(result, options, aggregates, grammar, tables)
+    return isSame ? plan : check(result)
   })
 }
 
@@ -126,6 +144,7 @@ function checkResult(
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
+  references: readonly Reference[],
 ): MergePlan {
   const combining = combine && JSON.stringify(combine)
   const plans = plansByAggregates.get(aggregates) ?? new Map<string, KnownPlan>()
@@ -139,7 +158,7 @@ function checkResult(
   ) {
     const names = fields.map(({ name }) => name)
     const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => aggregates.has(name), grammar)
-    checkSource([...grammar.wordsOf(text)], combine, grammar, tables)
+    checkSource([...grammar.wordsOf(text)], combine, new RowSources(tables, references, grammar.fold))
     if (plans.size >= PLANS_MAX) plans.clear()
     plansByAggregates.set(aggregates, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
   }
@@ -152,25 +171,14 @@ function checkResult(
  * Rejects a cross-shard query that can return rows that do not come from a sharded table. Every shard would return
  * those rows, so the merged result would have duplicates.
  */
-function checkSource(
-  words: Words,
-  combine: MergeOptions['combine'],
-  { fold }: Grammar,
-  tables: ShardTables | undefined,
-): void {
+function checkSource(words: Words, combine: MergeOptions['combine'], sources: RowSources): void {
   const ways = Object.values(combine ?? {})
-  const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
-  if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
+  if (sources.isSharded(words)) return
   // The query does not read from a sharded table, so the shards return duplicates. That is harmless for `distinct`,
   // `min` and `max`, if there is no join or subquery that could make the rows differ between shards.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
-  refuseMerge(
-    'its rows do not all come from a sharded table, so every shard would return its own copy of them',
-    words.includes('exists')
-      ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
-      : 'select from a spread table, ask one shard with on(id), or ask every shard with each',
-  )
+  refuseCopies(false)
 }
 
 function planOf(
@@ -214,6 +222,8 @@ function planOf(
   if (combine === undefined && (groups !== undefined || isDistinct)) {
     refuseLocal(isDistinct ? 'distinct' : 'group', 'pass combine, which merges equal rows')
   }
+  if (combine !== undefined && groups === undefined && !isDistinct && !hasAggregates)
+    refuseMerge('combine would merge equal rows, but the statement keeps them', 'select distinct')
   if (isDistinct && hasAggregates) refuseLocal('distinct', 'remove it')
   const hidden = groups?.find((term) => columnOf(term) === undefined)
   if (hidden !== undefined)

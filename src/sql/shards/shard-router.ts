@@ -4,7 +4,14 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Position } from '../replicas/position.ts'
 import type { DatabaseDependencies } from '../replicas/replica-options.ts'
 import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
-import { firstMap, movesTo, type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
+import {
+  adoptingMap,
+  checkReferenceRows,
+  type RowCounts,
+  refuseMisplaced,
+  refuseUnverified,
+} from './existing-rows.ts'
+import { movesTo, type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
@@ -14,10 +21,12 @@ const RETRY_DELAY_MS = 20
  */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
+const JOIN_OR_SUBQUERY = /\bjoin\b|\(\s*select\b/i
 
 /** The additional dependencies of a sharded database. */
 export interface ShardDependencies extends DatabaseDependencies {
   readonly store: KeyValueStore
+  readonly warnUndeclared: (name: string) => void
   /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }
@@ -44,8 +53,17 @@ export interface ShardDialect {
    */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
   readonly requirePosition: (shard: string, position: Position) => void
-  /** Reads which hash slots a shard owns. Undefined for a shard that does not have Dure's bookkeeping tables yet. */
-  readonly inspect: (shard: string) => Promise<ShardState | undefined>
+  /** Reads which database a shard is, and which hash slots it owns. A shard that was never used has no state. */
+  readonly inspect: (
+    shard: string,
+  ) => Promise<{ readonly identity: string; readonly state: ShardState | undefined }>
+  readonly countRows: (shard: string) => Promise<RowCounts>
+  /** Returns the name of a sharded table that has rows in these hash slots. */
+  readonly findTableIn: (
+    shard: string,
+    tables: ShardTables,
+    slots: readonly number[],
+  ) => Promise<string | undefined>
   /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
   readonly check: (moving: MoveContext) => Promise<void>
   /**
@@ -73,17 +91,34 @@ export class ShardRouter {
   readonly #maps: ShardMaps
   readonly #name: string
   readonly #exclusively: ShardDependencies['exclusively']
+  readonly #warnUndeclared: ShardDependencies['warnUndeclared']
   readonly #sessions: ShardDependencies['sessions']
   readonly #prepared = new Map<string, Promise<void>>()
+  readonly #shardsByIdentity = new Map<string, string>()
+  #hasDiscovered = false
   #map: Promise<StoredMap> | undefined
   #discovery: Promise<StoredMap> | undefined
 
-  constructor(name: string, { store, exclusively, sessions }: ShardDependencies, engine: ShardDialect) {
+  constructor(
+    name: string,
+    { store, exclusively, sessions, warnUndeclared }: ShardDependencies,
+    engine: ShardDialect,
+  ) {
     this.#dialect = engine
     this.#maps = new ShardMaps(store, name, engine.shards)
     this.#name = name
     this.#exclusively = exclusively
     this.#sessions = sessions
+    this.#warnUndeclared = warnUndeclared
+  }
+
+  /** Returns the map by which to route a slot. It waits only for that slot's shard, so the others may be down. */
+  async mapFor(slot: number): Promise<ShardMap> {
+    let map = await this.#currentMap()
+    if (map.unverified && !map.tables) map = await this.#reload({ discovers: false })
+    if (map.unverified && !map.tables) refuseUnverified(map.unverified)
+    await this.#prepare(map, map.slots[slot]!)
+    return map
   }
 
   follow(slot: number, first: ShardMap): SlotRoute {
@@ -104,6 +139,7 @@ export class ShardRouter {
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
+        await this.#prepare(map, map.slots[slot]!)
       },
     }
   }
@@ -112,12 +148,18 @@ export class ShardRouter {
    * Queries all shards under one version of the shard map. `query` returns undefined if its shard has gained or lost
    * hash slots since that version.
    */
-  async queryAll<Result>(
+  async queryAll<Result extends { readonly text: string }>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
   ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
     for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
-      const { map } = await this.currentMap()
-      const asked = await Promise.all(this.#dialect.shards.map((shard) => query(map, shard)))
+      const map = await this.#currentMap()
+      // An added shard may have no tables yet. If it has received rows since this map, their source reports the move.
+      const shards = this.#dialect.shards.filter((shard) => map.changedAt[shard] || map.slots.includes(shard))
+      const asked = await Promise.all(
+        shards.map((shard) => this.#prepare(map, shard).then(() => query(map, shard))),
+      )
+      if (map.tables === undefined && JOIN_OR_SUBQUERY.test(asked[0]?.text ?? ''))
+        this.#warnUndeclared(this.#name)
       if (asked.every((result) => result !== undefined))
         return { asked: asked as Result[], tables: map.tables }
       await this.#refresh(map, untilMs)
@@ -132,44 +174,71 @@ export class ShardRouter {
       let stored = await this.#resolve(tables)
       const moves = movesTo(stored.map, shards)
       const movingOf = (move: SlotMove): MoveContext => ({ ...move, tables, version: stored.map.version + 1 })
-      for (const move of moves) await this.#dialect.check(movingOf(move))
+      const { check, countRows } = this.#dialect
+      for (const move of moves) {
+        await check(movingOf(move))
+        // Only a shard that has never owned a slot is new.
+        if ((stored.map.changedAt[move.to] ?? 0) <= 1 && !stored.map.slots.includes(move.to))
+          checkReferenceRows(movingOf(move), await countRows(move.from), await countRows(move.to))
+      }
+      await this.#checkPlacement(stored.map, tables, moves)
       if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
         stored = await this.#replace(stored, { ...stored.map, tables })
       for (const move of moves) stored = await this.#move(stored, movingOf(move))
-      this.#map = Promise.resolve(await this.#use(stored))
+      this.#map = Promise.resolve(this.#use(stored))
     })
+  }
+
+  /** Throws if a shard has rows of slots that it does not own. Each is scanned once, when its shard keys become known. */
+  async #checkPlacement(map: ShardMap, tables: ShardTables, moves: readonly SlotMove[]): Promise<void> {
+    for (const shard of this.#dialect.shards) {
+      const isDue = map.changedAt[shard] ? map.tables === undefined : moves.some(({ to }) => to === shard)
+      const foreign = map.slots.flatMap((owner, slot) => (owner === shard ? [] : [slot]))
+      if (!isDue || foreign.length === 0) continue
+      const table = await this.#dialect.findTableIn(shard, tables, foreign)
+      if (table !== undefined) refuseMisplaced(table, shard)
+    }
   }
 
   /**
    * Returns a shard map at least as recent as the one that routed the session's last write. An older map could route a
    * read to the shard that the rows have left, where a lagging replica would return them without that write.
    */
-  currentMap(): Promise<StoredMap> {
-    this.#map ??= this.#read({ discovers: true })
+  async #currentMap(): Promise<ShardMap> {
+    this.#map ??= this.#read({ discovers: false }).catch((error: unknown) => {
+      this.#map = undefined
+      throw error
+    })
     const written = this.#sessions.current?.position(this.#maps.system)
-    if (written === undefined) return this.#map
-    return this.#map.then((stored) =>
-      stored.map.version >= written.at ? stored : (this.#map = this.#read({ discovers: false })),
-    )
+    const { map } = await this.#map
+    return written === undefined || map.version >= written.at ? map : this.#reload({ discovers: false })
+  }
+
+  /** Other statements keep the present map meanwhile, because a discovery may wait for a shard that is down. */
+  async #reload(options: { readonly discovers: boolean }): Promise<ShardMap> {
+    const stored = await this.#read(options)
+    this.#map = Promise.resolve(stored)
+    return stored.map
   }
 
   async #read({ discovers }: { readonly discovers: boolean }): Promise<StoredMap> {
-    try {
-      const stored = discovers ? undefined : await this.#maps.read()
-      if (stored !== undefined) return await this.#use(stored)
-      this.#discovery ??= this.#discover({ isExclusive: false }).finally(() => {
-        this.#discovery = undefined
-      })
-      return await this.#use(await this.#discovery)
-    } catch (error) {
-      this.#map = undefined
-      throw error
-    }
+    const stored = discovers ? undefined : await this.#maps.read()
+    if (stored?.map.slots.every((shard) => this.#dialect.shards.includes(shard))) return this.#use(stored)
+    this.#discovery ??= this.#discoverAndPrepare().finally(() => {
+      this.#discovery = undefined
+    })
+    return this.#discovery
   }
 
-  async #use(stored: StoredMap): Promise<StoredMap> {
-    this.#maps.checkNamed(stored.map)
+  async #discoverAndPrepare(): Promise<StoredMap> {
+    this.#hasDiscovered = true
+    const stored = this.#use(await this.#discover({ isExclusive: false }))
     await Promise.all(this.#dialect.shards.map((shard) => this.#prepare(stored.map, shard)))
+    return stored
+  }
+
+  #use(stored: StoredMap): StoredMap {
+    this.#maps.checkNamed(stored.map)
     for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
       // Skip a shard that is no longer configured, as can happen after all its rows were moved away.
       if (this.#dialect.shards.includes(shard))
@@ -192,7 +261,10 @@ export class ShardRouter {
       const stored = await this.#maps.read()
       const states = await this.#inspect()
       if (stored !== undefined && !isExclusive && newestVersion(states) <= stored.map.version) return stored
-      const found = stored || states.size > 0 ? discoverMap(stored?.map, shards, states) : firstMap(shards)
+      const found =
+        stored || states.size > 0
+          ? discoverMap(stored?.map, shards, states)
+          : adoptingMap(shards, await Promise.all(shards.map(this.#dialect.countRows)))
       if (typeof found === 'string') {
         // Using the stored map is safe even if it is wrong, because the shards reject any misrouted statement.
         if (stored !== undefined && !isExclusive) return stored
@@ -207,9 +279,18 @@ export class ShardRouter {
     }
   }
 
+  async #stateOf(shard: string): Promise<ShardState | undefined> {
+    const { identity, state } = await this.#dialect.inspect(shard)
+    const other = this.#shardsByIdentity.get(identity) ?? shard
+    if (other !== shard)
+      refuseArgument(`the shards ${other} and ${shard} are the same database`, 'give each shard its own')
+    this.#shardsByIdentity.set(identity, shard)
+    return state
+  }
+
   async #inspect(): Promise<ShardStates> {
-    const { shards, inspect } = this.#dialect
-    const states = await Promise.all(shards.map((shard) => inspect(shard)))
+    const { shards } = this.#dialect
+    const states = await Promise.all(shards.map((shard) => this.#stateOf(shard)))
     return new Map(states.flatMap((state, i) => (state === undefined ? [] : [[shards[i]!, state] as const])))
   }
 
@@ -218,7 +299,7 @@ export class ShardRouter {
    * caller holds the rebalance lock.
    */
   async #resolve(tables: ShardTables): Promise<StoredMap> {
-    const { map } = await this.#use(await this.#discover({ isExclusive: false }))
+    const { map } = await this.#discoverAndPrepare()
     const version = map.version + 1
     // Recover the interrupted move that the shard map records, except in two cases. The target shard may have been
     // removed from the configuration, which is allowed if it owns no slots. Or the shards may be at a newer version, in
@@ -245,13 +326,13 @@ export class ShardRouter {
   /** Reloads the shard map after a shard has rejected a statement that was routed by the map `used`. */
   async #refresh(used: ShardMap, untilMs: number): Promise<ShardMap> {
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
-    let { map } = await (this.#map = this.#read({ discovers: false }))
+    let map = await this.#reload({ discovers: false })
     const isLate = performance.now() >= untilMs
     // A shard rejected our map, but the store has no newer one. The store may have been restored from a backup, so
     // rebuild the map from the shards. If rows are moving, do that only after the deadline, because the move should
-    // soon store a new map.
-    if (map.version <= used.version && (map.move === undefined || isLate))
-      map = (await (this.#map = this.#read({ discovers: true }))).map
+    // soon store a new map. A new process looks once at the start too, because the mover may have crashed long ago.
+    if (map.version <= used.version && (map.move === undefined || isLate || !this.#hasDiscovered))
+      map = await this.#reload({ discovers: true })
     if (!isLate || (map.version > used.version && map.move === undefined)) return map
     const { from, to } = map.move ?? { from: 'one shard', to: 'another one' }
     const advice = 'if no rebalance is running, call rebalance again'
@@ -263,7 +344,11 @@ export class ShardRouter {
   #prepare(map: ShardMap, shard: string): Promise<void> {
     let prepared = this.#prepared.get(shard)
     if (prepared === undefined) {
-      prepared = this.#dialect.prepare(map, shard).then((position) => {
+      prepared = this.#stateOf(shard).then(async (state) => {
+        // The stored map may predate a move, and a replica that lacks the move would not reject its statements.
+        if (state !== undefined && state.version > map.version)
+          this.#dialect.requirePosition(shard, state.position)
+        const position = await this.#dialect.prepare(map, shard)
         if (position !== undefined) this.#dialect.requirePosition(shard, position)
       })
       this.#prepared.set(shard, prepared)

@@ -6,6 +6,7 @@ import type {
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
+import { withVersionOf } from '../event-store-topic.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './stored-dead-letter.ts'
 
@@ -84,7 +85,11 @@ export async function toDeadEvent<Data>(
       const replayed =
         replacement === undefined
           ? deadLetter
-          : { ...deadLetter, isTruncated: undefined, event: { ...event, data: await write(replacement) } }
+          : {
+              ...deadLetter,
+              isTruncated: undefined,
+              event: { ...event, data: await withVersionOf(event.data, await write(replacement)) },
+            }
       return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
     async discard(options) {

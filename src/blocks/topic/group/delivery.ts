@@ -11,7 +11,7 @@ import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs } from '../../core/failure-policy.ts'
-import { FailurePolicy } from '../../core/failure-policy.ts'
+import { FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Event } from '../event.ts'
@@ -89,8 +89,10 @@ export class Delivery<Data> {
   #isDone = false
   /** How many commits the handler has started for this event, over all attempts, whose outcome is still unknown. */
   #openCommits = 0
-  /** When the retry is due, if the member that handled this event before a rebalance stored that time. */
-  #inheritedRetryAtMs: number | undefined
+  /** When the retry is due, if the application chose that time. */
+  #retryAtMs: number | undefined
+  /** The same time, while the scheduler does not know it: after a rebalance, or after a replay has gone first. */
+  #notBeforeMs: number | undefined
 
   constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
     this.#context = context
@@ -106,7 +108,8 @@ export class Delivery<Data> {
     if (before === undefined) return
     this.#counts = before.tries
     this.#firstError = before.firstError
-    this.#inheritedRetryAtMs = before.retryAtMs
+    this.#retryAtMs = before.retryAtMs
+    this.#notBeforeMs = before.retryAtMs
   }
 
   get attemptCounts(): AttemptCounts {
@@ -119,13 +122,14 @@ export class Delivery<Data> {
    */
   async attempt(): Promise<number | undefined> {
     const slot = this.#slot
+    // A replay may come from a scan of the group's rows that started before it was handled.
     const mayBeDone =
-      this.#isFirstAttempt && !this.#isReplayed && slot.doneRows.mayBeInherited(this.#entry.event)
+      this.#isFirstAttempt && (this.#isReplayed || slot.doneRows.mayBeInherited(this.#entry.event))
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
-    if (this.#inheritedRetryAtMs !== undefined) {
-      const delayMs = this.#inheritedRetryAtMs - this.#context.runtime.clock.wallMs()
-      this.#inheritedRetryAtMs = undefined
+    if (this.#notBeforeMs !== undefined) {
+      const delayMs = this.#notBeforeMs - this.#context.runtime.clock.wallMs()
+      this.#notBeforeMs = undefined
       if (delayMs > 0) return delayMs
     }
     const missing = this.#entry.isUnloaded ? await this.#reload() : undefined
@@ -136,8 +140,7 @@ export class Delivery<Data> {
     try {
       data = await this.#options.decode(this.#entry.event.data)
     } catch (error) {
-      // Dead-letter the event at once, because a retry would fail to decode it in the same way.
-      return this.#deadLetter(error)
+      return this.#unreadable(error)
     }
     if (slot.handlerSignal.aborted) return this.#repeatUncounted()
     const run = new HandlerRun(this.#context, this.#options.rows.where, slot.handlerSignal)
@@ -166,6 +169,24 @@ export class Delivery<Data> {
       this.#isConfirmed = true
     }
     return this.#isConfirmed ? this.#done(true) : this.#finish()
+  }
+
+  /** Keeps the time of the retry while a replayed dead letter goes first. */
+  overtaken(): void {
+    this.#notBeforeMs = this.#retryAtMs
+  }
+
+  /**
+   * An event store has validated its events, so another release can read this one: it waits, and uses no attempt. Other
+   * data is dead-lettered at once. So is a replay that the schema rejects (the `cause`), which may be a bad correction.
+   */
+  async #unreadable(error: unknown): Promise<number | undefined> {
+    const isUnknown = error instanceof DureError && error.code === 'unknown-event'
+    if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
+    if (this.#slot.signal.aborted) return undefined
+    this.#options.health.block(this.#entry, error)
+    this.#repeatUncounted()
+    return HANDLER_BACKOFF.maxMs
   }
 
   get #attemptNumber(): number {
@@ -336,12 +357,12 @@ export class Delivery<Data> {
     if (decision.action === 'fail') return this.#deadLetter(error)
     if (!isSnoozed) this.#logFailure(error, 'and will be retried')
     const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
-    const retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
+    this.#retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
     if (!this.#isReplayed)
       slot.failures.record(this.#entry.event, {
         tries: this.#counts,
         firstError: this.#firstError,
-        retryAtMs,
+        retryAtMs: this.#retryAtMs,
       })
     return decision.delayMs
   }

@@ -20,7 +20,7 @@ export class Drain {
   readonly #runtime: BlockRuntime
   readonly #running = new Set<object>()
   #stragglers: Set<object> | undefined
-  #request: { readonly promise: Promise<void>; resolve(): void; resumed(): void } | undefined
+  #request: { readonly promise: Promise<void>; resolve(): void; changed(): void } | undefined
   #pausedAtMs = 0
   #timer: Timer | undefined
   #isPaused = false
@@ -40,13 +40,13 @@ export class Drain {
 
   /**
    * Starts draining the slot (virtual partition), and resolves once none of its handlers is running. After that, no
-   * handler can start. Draining blocks new handlers only for a limited time; `resumed` is called each time that block
-   * expires while handlers are still running.
+   * handler can start. Draining blocks new handlers only for a limited time; `changed` is called each time that block
+   * starts or expires while handlers are still running.
    */
-  request(resumed: () => void): Promise<void> {
+  request(changed: () => void): Promise<void> {
     if (this.#request === undefined) {
       const { promise, resolve } = withResolvers<void>()
-      this.#request = { promise, resolve, resumed }
+      this.#request = { promise, resolve, changed }
       this.#pause(DRAIN_MS)
     }
     return this.#request.promise
@@ -73,7 +73,8 @@ export class Drain {
     this.#timer = this.#runtime.timer(pauseMs, () => {
       this.#isPaused = false
       this.#stragglers = new Set(this.#running)
-      this.#request!.resumed()
+      this.#request!.changed()
     })
+    this.#request!.changed()
   }
 }

@@ -3,7 +3,7 @@ import { after, earlier, isAtLeast, later } from '../../../ports/event-log/posit
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import { EVENT_OVERHEAD_BYTES, type GroupLimits } from './group-limits.ts'
-import type { Backlog, Entry } from './lane-entry.ts'
+import { type Backlog, type Entry, overtakes } from './lane-entry.ts'
 import type { Slot } from './slot.ts'
 import { Lane } from './slot.ts'
 
@@ -96,9 +96,24 @@ export class EventBuffer {
    * Adds a replayed dead letter to the queue of its key. `isUnloaded` is true if the payload must be read from the log,
    * because it was too large for the dead letter.
    */
-  addReplayed(slot: Slot, event: LogEvent, replay: Comparison, isUnloaded = false): void {
+  addReplayed(slot: Slot, event: LogEvent, replay: Comparison, isUnloaded = false): Lane {
     // A replayed event cannot be evicted, so its size counts as 0 toward the buffer's limit.
-    this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, isUnloaded, sizeBytes: 0 })
+    const entry: Entry = { event, from: slot.next, replay, isUnloaded, sizeBytes: 0 }
+    const lane = this.#laneOf(slot, event.key)
+    // The first event may be running, so it stays in place until `promoteReplays`.
+    const index = lane.entries.findIndex((other, i) => i > 0 && overtakes(entry, other))
+    if (index === -1) this.#push(lane, entry)
+    else lane.entries.splice(index, 0, entry)
+    return lane
+  }
+
+  /** Moves the first event of a key, which must not be running, behind the replays that were published before it. */
+  promoteReplays(lane: Lane): void {
+    this.#endRetry(lane)
+    this.#resize(lane, () => {
+      const first = lane.entries.shift()!
+      lane.entries.splice(lane.entries.findLastIndex((entry) => overtakes(entry, first)) + 1, 0, first)
+    })
   }
 
   /**

@@ -4,7 +4,7 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 
-/** Deletes a consumer group that has no members and no dead letters. Returns false if the group does not exist. */
+/** Deletes a consumer group without members, dead letters or pending replays. Returns false if it does not exist. */
 export async function forgetGroup(
   store: KeyValueStore,
   rows: GroupRows,
@@ -12,6 +12,10 @@ export async function forgetGroup(
 ): Promise<boolean> {
   for await (const _ of store.range(rows.deadLetters, { ...options, limit: 1 })) {
     refuseArgument(`the ${rows.where} has dead letters`, 'replay or discard them first')
+  }
+  for await (const { key } of store.range(rows.membership, options)) {
+    if (partsOf(key)[1] === 'again')
+      refuseArgument(`the ${rows.where} has pending replays`, 'run a consumer until it has handled them')
   }
   return deleteGroup(store, rows, options)
 }

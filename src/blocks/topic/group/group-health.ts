@@ -5,8 +5,11 @@ import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
 import type { GroupRows } from './group-rows.ts'
+import type { Entry } from './lane-entry.ts'
 
 type Report = Omit<Parameters<typeof reportTrouble>[2], 'where'>
+
+const READ_EVENT = 'decode an event'
 
 const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
   running: 0,
@@ -30,6 +33,7 @@ export class GroupHealth {
    * an outage is logged once.
    */
   readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
+  readonly #blocked = new Set<Entry>()
   #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
 
   constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble) {
@@ -78,6 +82,21 @@ export class GroupHealth {
 
   report(report: Report): void {
     reportTrouble(this.#context, this.#onTrouble, { ...report, where: this.#rows.where })
+  }
+
+  /** Records an event that this program cannot read. The member is `degraded` while it has any, and reports the first. */
+  block(entry: Entry, error: unknown): void {
+    const isFirst = this.#blocked.size === 0
+    this.#blocked.add(entry)
+    if (!isFirst) return
+    this.acquire(READ_EVENT).degrade(error)
+    const { id, key } = entry.event
+    const summary = `event ${id} and the later events of its key wait for a program that can read it`
+    this.report({ kind: 'stuck', error, summary, fields: { id, key } })
+  }
+
+  unblock(entry: Entry): void {
+    if (this.#blocked.delete(entry) && this.#blocked.size === 0) this.release(READ_EVENT)
   }
 
   /** Records a fatal error. The member's health stays `failed` until it is closed. */

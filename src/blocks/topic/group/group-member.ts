@@ -19,6 +19,7 @@ import { GROUP_LIMITS, type GroupLimits } from './group-limits.ts'
 import { GroupReader } from './group-reader.ts'
 import { GroupRows, partsOf } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
+import type { Entry } from './lane-entry.ts'
 import { LaneScheduler } from './lane-scheduler.ts'
 import { loadSlots } from './load-slots.ts'
 import { Membership, type OwnedSlot } from './membership.ts'
@@ -63,10 +64,8 @@ export class GroupMember<Data> implements Closable {
   readonly #session: ClaimSession
   readonly #membership: Membership
   readonly #slots = new Map<number, Slot>()
-  /**
-   * For each key's queue (lane), the delivery state of its first event, from the first attempt until the event is done.
-   */
-  readonly #deliveries = new Map<Lane, Delivery<Data>>()
+  /** The delivery state of each event, from its first attempt on. */
+  readonly #deliveries = new WeakMap<Entry, Delivery<Data>>()
   /**
    * The slots (virtual partitions) whose stored offsets are malformed, each with the timer after which they are read
    * again.
@@ -90,7 +89,8 @@ export class GroupMember<Data> implements Closable {
     this.ended = this.#end.promise
     const rows = (this.#rows = new GroupRows(topic, options.group))
     const health = (this.#health = new GroupHealth(context, rows, options.onTrouble))
-    const breaker = (this.#breaker = new CircuitBreaker(context.runtime.clock, options))
+    const breaker = (this.#breaker =
+      context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options))
     const compacted = (error: unknown): void => this.#fail(error)
     this.#options = {
       ...{ ...options, rows, health, compacted },
@@ -103,7 +103,7 @@ export class GroupMember<Data> implements Closable {
       ...{ concurrency, breaker },
       attempt: (lane) => this.#attempt(lane),
       applyOutcome: (lane, isDone) => this.#applyOutcome(lane, isDone),
-      attemptsOf: (lane) => this.#deliveries.get(lane)!.attemptCounts,
+      attemptsOf: (lane) => this.#deliveries.get(lane.entries[0]!)!.attemptCounts,
       attempted: () => this.#reader.attempted(),
     })
     this.#buffer = new EventBuffer(this.#limits, (lane) => this.#scheduler.add(lane))
@@ -229,7 +229,7 @@ export class GroupMember<Data> implements Closable {
   #remove(slot: Slot): void {
     if (this.#slots.get(slot.owned.slot) !== slot) return
     this.#slots.delete(slot.owned.slot)
-    for (const lane of slot.lanes.values()) this.#deliveries.delete(lane)
+    for (const { entries } of slot.lanes.values()) for (const entry of entries) this.#health.unblock(entry)
     this.#scheduler.drop(slot)
     this.#buffer.drop(slot)
     if (this.#slots.size === 0) this.#reader.restart()
@@ -261,7 +261,11 @@ export class GroupMember<Data> implements Closable {
   ): Promise<void> {
     for (const number of numbers) this.#forgetMalformed(number)
     const slots = numbers.flatMap((number) => this.#slots.get(number) ?? [])
-    const drained = ({ drain }: Slot): Promise<void> => drain.request(() => this.#scheduler.resume())
+    const drained = ({ drain, owned }: Slot): Promise<void> =>
+      drain.request(() => {
+        this.#context.remote?.withdraw(owned.slot)
+        if (!drain.isPaused) this.#scheduler.resume()
+      })
     const waited = withResolvers<unknown>()
     const timer = this.#context.runtime.timer(DRAIN_MS, () => waited.resolve(undefined))
     await Promise.race([Promise.all(slots.map(drained)), waited.promise])
@@ -307,15 +311,22 @@ export class GroupMember<Data> implements Closable {
       this.#replaying.set(slot, started.add(text(row.key)))
       const { event, isTruncated, corruption: error } = decodeDeadLetter(row)
       if (error === undefined)
-        this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version }, isTruncated)
+        this.#scheduler.replayed(
+          this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version }, isTruncated),
+        )
       else this.#health.report({ kind: 'failed', error, summary: 'cannot replay an event' })
     }
   }
 
   #attempt(lane: Lane): Promise<number | undefined> {
+    if (lane.isOvertaken) {
+      this.#deliveries.get(lane.entries[0]!)?.overtaken()
+      this.#buffer.promoteReplays(lane)
+    }
+    const entry = lane.entries[0]!
     const delivery =
-      this.#deliveries.get(lane) ?? new Delivery(this.#context, this.#options, lane.slot, lane.entries[0]!)
-    this.#deliveries.set(lane, delivery)
+      this.#deliveries.get(entry) ?? new Delivery(this.#context, this.#options, lane.slot, entry)
+    this.#deliveries.set(entry, delivery)
     return asHandler(() => delivery.attempt(), this)
   }
 
@@ -323,7 +334,8 @@ export class GroupMember<Data> implements Closable {
     if (!isDone) return this.#buffer.failed(lane)
     const { replay } = lane.entries[0]!
     if (replay !== undefined) this.#replaying.get(lane.slot)!.delete(text(replay.key))
-    this.#deliveries.delete(lane)
+    this.#deliveries.delete(lane.entries[0]!)
+    this.#health.unblock(lane.entries[0]!)
     this.#buffer.finished(lane)
     lane.slot.finishedCount++
     this.#committer.eventFinished()

@@ -27,3 +27,9 @@ export interface Backlog {
   /** The end of the range, exclusive. */
   to: LogPosition
 }
+
+/** Whether `entry` is a replayed dead letter that was published before `other`, and so must be handled first. */
+export function overtakes({ event, replay }: Entry, { event: other }: Entry): boolean {
+  if (replay === undefined) return false
+  return event.partition === other.partition ? event.offset < other.offset : event.timeMs < other.timeMs
+}

@@ -63,6 +63,13 @@ export class LaneScheduler {
     this.#dispatch()
   }
 
+  /** Ends the wait of a key's queue (lane) for a retry, if a replayed dead letter can run in the meantime. */
+  replayed(lane: Lane): void {
+    if (!lane.isOvertaken) return
+    this.#backingOff.get(lane)?.cancel()
+    if (this.#backingOff.delete(lane) || this.#heldBack.delete(lane)) this.add(lane)
+  }
+
   /** Schedules the suspended per-key queues again, because whatever blocked them may have ended. */
   resume(): void {
     this.#requeue(() => true)
@@ -122,7 +129,7 @@ export class LaneScheduler {
   #chooseRetry(): Lane | undefined {
     const { breaker, attemptsOf } = this.#options
     for (let lane = this.#retries.shift(); lane !== undefined; lane = this.#retries.shift()) {
-      if (!breaker.holdsBack(attemptsOf(lane))) return lane
+      if (lane.isOvertaken || !breaker.holdsBack(attemptsOf(lane))) return lane
       this.#heldBack.add(lane)
     }
     return this.#heldBack.size > 0 && breaker.probeInMs === 0 ? this.#chooseProbe() : undefined
@@ -159,7 +166,7 @@ export class LaneScheduler {
     this.#runningKeys.delete(key)
     slot.drain.finished(lane)
     if (slot.signal.aborted) this.#requeue((other) => other.key === key)
-    else if (delayMs !== undefined) this.#backOff(lane, delayMs)
+    else if (delayMs !== undefined && !lane.isOvertaken) this.#backOff(lane, delayMs)
     else if (lane.entries.length > 0) this.#ready.push(lane)
     this.#dispatch()
     this.#options.attempted()

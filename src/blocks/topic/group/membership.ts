@@ -241,7 +241,13 @@ export class Membership {
     // its own slot.
     this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
     const free = assignedSlots.filter((slot) => !owners.has(slot))
-    if (free.length > 0) return void (await this.#acquire(free, session))
+    if (free.length > 0) {
+      await this.#acquire(free, session)
+      // Queue the replays of the new slots before the reader delivers later events of their keys.
+      const inherited = replays.filter(({ key }) => free.includes(Number(partsOf(key)[2])))
+      if (inherited.length > 0) this.#events.replay(inherited)
+      return undefined
+    }
     this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
     return { cursor, lease: session.lease, isStable: isBalanced && replays.length === 0 }

@@ -8,7 +8,7 @@ import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
 import type { FailedEvents } from './failed-events.ts'
 import { offsetId } from './group-rows.ts'
-import type { Backlog, Entry } from './lane-entry.ts'
+import { type Backlog, type Entry, overtakes } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 
 /**
@@ -207,6 +207,11 @@ export class Lane {
   get position(): LogPosition | undefined {
     for (const { from, replay } of this.entries) if (replay === undefined) return from
     return this.backlog?.from
+  }
+
+  /** Whether a replayed dead letter waits to take the place of the first event. */
+  get isOvertaken(): boolean {
+    return this.entries.length > 1 && overtakes(this.entries[1]!, this.entries[0]!)
   }
 
   /** The total size of the entries that can be evicted, which are all but the first. */

@@ -4,13 +4,14 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { pause, unlessAborted } from '../../core/block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import { confirmationOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { type Closable, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Event } from '../event.ts'
-import type { GroupRows } from '../group/group-rows.ts'
+import { type GroupRows, slotOf } from '../group/group-rows.ts'
 import type { SubscribeOptions } from '../subscribe-options.ts'
 import { type Subscription, Topic } from '../topic.ts'
 import type { TopicContext } from '../topic-context.ts'
@@ -119,6 +120,7 @@ export class RemoteMember {
   readonly #forwarded: ForwardedPolls
   readonly #receipts: Receipts
   readonly #closable: Closable
+  readonly #breaker: CircuitBreaker
   readonly #onStop: () => void
   /** The events that wait for a poll, oldest first. */
   readonly #offers = new Set<Offer>()
@@ -135,11 +137,19 @@ export class RemoteMember {
   #stopped: { readonly reason: unknown } | undefined
 
   /** `onStop` is called when the member accepts no more polls. */
-  constructor(context: TopicContext, rows: GroupRows, options: MemberOptions, onStop: () => void) {
+  constructor(
+    context: TopicContext,
+    rows: GroupRows,
+    options: MemberOptions,
+    breaker: CircuitBreaker,
+    onStop: () => void,
+  ) {
     this.#context = context
     this.#rows = rows
     this.#onStop = onStop
-    this.#subscription = new Topic(context, rows.topic).subscribe(
+    this.#breaker = breaker
+    const remote = { breaker, withdraw: (slot: number) => this.#withdrawOffers(slot) }
+    this.#subscription = new Topic({ ...context, remote }, rows.topic).subscribe(
       rows.group,
       (event) => this.#handle(event),
       {
@@ -341,10 +351,19 @@ export class RemoteMember {
     return received
   }
 
+  /**
+   * The events that have just failed come last. Otherwise a consumer that pauses between polls would get the same event
+   * from each new member, and use up its attempts before the circuit breaker has seen an outage.
+   */
+  #offersInTurn(): readonly Offer[] {
+    const rank = ({ event }: Offer): number => this.#breaker.probeRank(event.id, 0)
+    return [...this.#offers].sort((left, right) => rank(left) - rank(right))
+  }
+
   #takeOffers(limit: number): readonly Offer[] {
     const taken: Offer[] = []
     let characters = 0
-    for (const offer of this.#offers) {
+    for (const offer of this.#offersInTurn()) {
       this.#offers.delete(offer)
       characters += JSON.stringify(offer.event.data ?? null).length
       if (taken.push(offer) === limit || characters >= BATCH_CHARACTERS_MAX) break
@@ -355,7 +374,7 @@ export class RemoteMember {
   #takeForwardable(limit: number): readonly Offer[] {
     const taken: Offer[] = []
     let leftBytes = FORWARDED_BYTES_MAX
-    for (const offer of this.#offers) {
+    for (const offer of this.#offersInTurn()) {
       const sizeBytes = Buffer.byteLength(JSON.stringify(receivedOf(offer, '')))
       if (sizeBytes > leftBytes) continue
       leftBytes -= sizeBytes
@@ -410,15 +429,13 @@ export class RemoteMember {
     if (this.#stopped !== undefined) return
     this.#linger = this.#context.runtime.timer(LINGER_MS, () => {
       if (this.#deliveries.size === 0) return this.#stop()
-      // No long poll has arrived recently, so withdraw the events that are waiting for one. Each counts as a running
-      // handler, and would keep a rebalance from moving its slot (virtual partition) to another member.
-      this.#withdrawOffers()
       this.#startLinger()
     })
   }
 
-  #withdrawOffers(): void {
-    for (const offer of this.#offers) offer.end(NOT_POLLED)
+  #withdrawOffers(slot?: number): void {
+    for (const offer of this.#offers)
+      if (slot === undefined || slotOf(offer.event.key) === slot) offer.end(NOT_POLLED)
   }
 
   #stop(reason?: unknown): void {

@@ -124,13 +124,7 @@ export class PostgresSink {
     const { schema } = session
     await session.query(`analyze ${schema}.entry`)
     await this.#locked(async () => {
-      if ((await session.number(`select commits from ${schema}.state`)) !== this.#commitsAtBegin) {
-        const advice = 'stop the programs that use it, drop the schema, and run the command again'
-        throw new DureError(
-          'comparison-failed',
-          `a program wrote to ${session.name} while it was being filled: ${advice}`,
-        )
-      }
+      await this.#requireNoCommits()
       await session.query(
         `select setval('${schema}.lease_id_seq', greatest($1, nextval('${schema}.lease_id_seq')))`,
         [counter],
@@ -143,9 +137,10 @@ export class PostgresSink {
     })
   }
 
-  /** Discards what was copied, leaving an empty store. */
+  /** Discards what was copied, leaving an empty store. Refuses if a program has written rows of its own. */
   discard(): Promise<void> {
     return this.#locked(async () => {
+      await this.#requireNoCommits()
       await this.#remove('true')
       await this.#unmark()
     })
@@ -153,6 +148,18 @@ export class PostgresSink {
 
   close(): Promise<void> {
     return this.#session.close()
+  }
+
+  async #requireNoCommits(): Promise<void> {
+    const session = this.#session
+    const { schema } = session
+    if ((await session.number(`select commits from ${schema}.state`)) !== this.#commitsAtBegin) {
+      const advice = 'stop the programs that use it, drop the schema, and run the command again'
+      throw new DureError(
+        'comparison-failed',
+        `a program wrote to ${session.name} while it was being filled: ${advice}`,
+      )
+    }
   }
 
   async #unmark(): Promise<void> {

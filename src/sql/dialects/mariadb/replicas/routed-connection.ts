@@ -1,9 +1,10 @@
 import type { EventEmitter } from 'node:events'
-import type { PoolConnection } from 'mysql2'
+import type { PoolConnection, ResultSetHeader } from 'mysql2'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
+import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import { CheckedOutConnection, releasedError } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
-import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
+import { isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
 import { headerOf, rowsOf, type Statement, type StatementResult, send } from './statement.ts'
 
 /** The bits of MariaDB's server status flags that mean "in a transaction" and "autocommit is on". */
@@ -26,13 +27,15 @@ export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
   readonly #route: Route
   #holding: Promise<ServerConnection<PoolConnection>> | undefined
-  /** Settles when this connection has no reads in flight, so that a later statement cannot overtake them. */
-  #reads: Promise<unknown> | undefined
+  readonly #queue = new StatementQueue()
+  #isDestroyed = false
   #isReleased = false
   /**
    * Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user.
    */
   #isOpen = false
+  /** Whether the transaction may have ended unseen, in a stream or with an error, which carries no status. */
+  #isStatusStale = false
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
     super(driver, config)
@@ -46,27 +49,37 @@ export class RoutedConnection extends CheckedOutConnection {
    */
   stream({ text }: Statement, command: EventEmitter): void {
     const { session } = this.#servers
-    this.#hold().then(
-      ({ client, report }) => {
-        // This class never sees the response to a streamed write, so it cannot record the write's GTID. Send the
-        // session's next read to the primary instead.
-        if (!this.#servers.onlyReads(text))
-          command.prependOnceListener('end', () => session.markInDoubt(report.system))
-        // Do not return the result of `query`: it has a `then` method but is not a promise.
-        client.query(command as never)
-      },
-      (error) => command.emit('error', error),
-    )
+    this.#enqueue(async () => {
+      const { client, report } = await this.#hold()
+      this.#isStatusStale = true
+      // This class never sees the response to a streamed write, so it cannot record the write's GTID. Send the
+      // session's next read to the primary instead.
+      if (!this.#servers.onlyReads(text))
+        command.prependOnceListener('end', () => session.markInDoubt(report.system))
+      client.query(command as never)
+    }).catch((error: unknown) => command.emit('error', error))
   }
 
-  async run(statement: Statement): Promise<StatementResult> {
-    if (this.#isReleased) throw releasedError()
-    if (this.#holding === undefined && this.#route === 'by-statement') {
-      if (this.#servers.onlyReads(statement.text)) {
-        const response = await this.#read(statement)
-        if (response !== undefined) return response
+  run(statement: Statement): Promise<StatementResult> {
+    return this.#enqueue(() => this.#run(statement))
+  }
+
+  #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {
+    return this.#isReleased ? Promise.reject(releasedError()) : this.#queue.run(run)
+  }
+
+  async #run(statement: Statement): Promise<StatementResult> {
+    if (
+      this.#holding === undefined &&
+      this.#route === 'by-statement' &&
+      this.#servers.onlyReads(statement.text)
+    ) {
+      try {
+        return await this.#servers.query(statement)
+      } catch (error) {
+        // A statement that the replica rejects as a write runs on the primary.
+        if (!isReadOnly(error)) throw error
       }
-      if (this.#reads !== undefined) await this.#reads
     }
     if (this.#route === 'replica') return send((await this.#hold()).client, statement)
     const isFirst = this.#holding === undefined
@@ -86,19 +99,6 @@ export class RoutedConnection extends CheckedOutConnection {
     }
   }
 
-  /** Runs a read-only statement. Returns undefined if the replica rejects it as a write. */
-  #read(statement: Statement): Promise<StatementResult | undefined> {
-    const result = this.#servers.query(statement).catch((error: unknown) => {
-      if (isReadOnly(error)) return undefined
-      throw error
-    })
-    const reads = Promise.allSettled([this.#reads, result]).then(() => {
-      if (this.#reads === reads) this.#reads = undefined
-    })
-    this.#reads = reads
-    return result
-  }
-
   async #write(statement: Statement): Promise<StatementResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
@@ -113,7 +113,9 @@ export class RoutedConnection extends CheckedOutConnection {
       if (at !== undefined) this.#servers.recordWrite(report, session, at)
       return response
     } catch (error) {
-      if (isBroken(error)) session.markInDoubt(report.system)
+      this.#isStatusStale = true
+      // Even a failed query may have committed, in a procedure or in an earlier one of its statements.
+      session.markInDoubt(report.system)
       throw error
     }
   }
@@ -125,19 +127,24 @@ export class RoutedConnection extends CheckedOutConnection {
     response: StatementResult,
   ): Promise<bigint | undefined> {
     const header = headerOf(response)
+    const last = header ?? lastHeaderOf(response)
+    if (last !== undefined) {
+      this.#isOpen = (last.serverStatus & IN_TRANSACTION) !== 0 || (last.serverStatus & AUTOCOMMIT) === 0
+      this.#isStatusStale = false
+    }
     if (header !== undefined) {
-      const status = header.serverStatus
-      this.#isOpen = (status & IN_TRANSACTION) !== 0 || (status & AUTOCOMMIT) === 0
       const at = this.#servers.dialect.positionAfter(header)
       return at === 'ask' ? this.#servers.positionOf(client) : at
     }
     // A response with rows carries no GTID, so query the position if the statement may have committed a write. Examples
     // are `insert … returning`, a procedure call, and several statements in one string.
-    if (this.#isOpen || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
+    const isUncommitted = this.#isOpen && !this.#isStatusStale && last === undefined
+    if (isUncommitted || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
     return this.#servers.positionOf(client)
   }
 
   #hold(): Promise<ServerConnection<PoolConnection>> {
+    if (this.#isDestroyed) throw releasedError()
     this.#holding ??= this.#connect()
     return this.#holding
   }
@@ -156,7 +163,9 @@ export class RoutedConnection extends CheckedOutConnection {
   protected checkIn(isToEnd: boolean): void {
     if (this.#isReleased) return
     this.#isReleased = true
-    this.#end(isToEnd)
+    this.#isDestroyed = isToEnd
+    if (isToEnd) this.#end(true)
+    else this.#queue.afterAll(() => this.#end(false))
   }
 
   #end(isToEnd: boolean): void {
@@ -168,3 +177,9 @@ export class RoutedConnection extends CheckedOutConnection {
     )
   }
 }
+
+/** The last result header in a response with several results. A header is a result without fields. */
+const lastHeaderOf = ({ rows, fields }: StatementResult): ResultSetHeader | undefined =>
+  Array.isArray(fields)
+    ? (rows as ResultSetHeader[])[fields.lastIndexOf(undefined)]
+    : (rows as ResultSetHeader[]).at(-1)

@@ -99,10 +99,7 @@ function checkWords(words: Words): void {
 function checkGrouped({ clauses, names, combine, columnOf }: Select): void {
   const groups = clauses.get('group')
   if (combine === undefined) return
-  if (groups === undefined && Object.keys(combine).length === 0) {
-    if (clauses.get('select')?.[0]?.[0] === 'distinct') return
-    refuseMerge('combine would merge equal rows, but the statement keeps them', 'select distinct')
-  }
+  if (groups === undefined && Object.keys(combine).length === 0) return
   const grouped = new Set(groups?.map(columnOf))
   const loose = names.find((name) => !grouped.has(name) && !Object.hasOwn(combine, name))
   if (loose !== undefined) refuseMerge(`${loose} is neither grouped nor an aggregate`, 'add it to "group by"')

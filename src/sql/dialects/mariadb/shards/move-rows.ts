@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { DureError } from '../../../../foundation/errors.ts'
 import { slotOf } from '../../../shards/shard-map.ts'
+import type { ShardTables } from '../../../shards/shard-options.ts'
 import type { MoveContext } from '../../../shards/shard-router.ts'
 import {
   addDigests,
@@ -20,6 +21,7 @@ import {
   quoted,
   type RunSql,
   readForeignKeys,
+  readTables,
   type ShardedTable,
 } from './sharded-tables.ts'
 
@@ -81,6 +83,18 @@ export async function stageAndDeleteRows(
       refuseSplitReference(reference.child, reference.parent, moving)
   }
   return digests
+}
+
+/** Returns the name of a sharded table that has rows in these hash slots. */
+export async function findTableIn(
+  runSql: RunSql,
+  tables: ShardTables,
+  slots: readonly number[],
+): Promise<string | undefined> {
+  for (const table of await readTables(runSql, tables)) {
+    for await (const _ of pagesOf(runSql, table, slots)) return table.name
+  }
+  return undefined
 }
 
 async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignKey): Promise<number> {

@@ -1,5 +1,5 @@
 import type { FieldPacket } from 'mysql2'
-import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
+import { compareDecimals, compareValues, normalizeDecimal } from '../../../shards/compare-values.ts'
 import type { ValueRules } from '../../../shards/merge-rows.ts'
 import type { MergePlan } from '../../../shards/mergeable.ts'
 import { refuseMerge } from '../../../shards/refuse-merge.ts'
@@ -153,7 +153,8 @@ const compareOthers = (one: unknown, other: unknown): number =>
 /** Comparison rules for results that have passed `checkValues`. */
 export const mariadbValues: ValueRules<MariadbShardResult> = {
   // Doubles are grouped by value instead of as decimal strings, because their string form may have an exponent.
-  isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
+  groupKeyOf: (value, field) =>
+    isNumber(field) && kindOf(field) !== 'double' ? normalizeDecimal(value) : value,
   comparatorFor({ column, isDescending }, results) {
     const compare = isNumber(fieldOf(results[0]!, column)!) ? compareDecimals : compareOthers
     const sign = isDescending ? -1 : 1

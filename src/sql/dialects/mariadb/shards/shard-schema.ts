@@ -46,6 +46,11 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(rows[0].version), slots, departure: await readDeparture(runSql) }
 }
 
+/** Identifies the database whatever its address. The end of a UUID distinguishes servers with equal settings. */
+export async function readIdentity(runSql: RunSql): Promise<string> {
+  return JSON.stringify(await runSql('select @@hostname, @@port, @@datadir, right(uuid(), 17), database()'))
+}
+
 /**
  * Creates Dure's bookkeeping tables on a shard unless they exist. A new shard starts with the hash slots that the shard
  * map assigns to it.

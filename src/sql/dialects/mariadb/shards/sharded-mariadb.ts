@@ -23,10 +23,12 @@ import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
+import { findTableIn } from './move-rows.ts'
 import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
-import { createShard, readState } from './shard-schema.ts'
+import { createShard, readIdentity, readState } from './shard-schema.ts'
+import { countRows, readReferences } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
 
 export interface ShardedMariadbOptions
@@ -87,9 +89,17 @@ export class ShardedMariadb implements AsyncDisposable {
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
       inspect: (shard) =>
         this.#onPrimary(shard, async (connection) => {
-          const state = await readState(await sqlRunner(connection))
-          return state && { ...state, position: await this.#positionOf(shard, connection) }
+          const runSql = await sqlRunner(connection)
+          const state = await readState(runSql)
+          return {
+            identity: await readIdentity(runSql),
+            state: state && { ...state, position: await this.#positionOf(shard, connection) },
+          }
         }),
+      countRows: (shard) =>
+        this.#onPrimary(shard, async (connection) => countRows(await sqlRunner(connection))),
+      findTableIn: (shard, tables, slots) =>
+        this.#onPrimary(shard, async (connection) => findTableIn(await sqlRunner(connection), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
@@ -114,7 +124,7 @@ export class ShardedMariadb implements AsyncDisposable {
     const slot = checkedSlotOf(id)
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
-      const follow = async () => this.#router.follow(slot, (await this.#router.currentMap()).map)
+      const follow = async () => this.#router.follow(slot, await this.#router.mapFor(slot))
       const of = { slot, follow, serversOf: this.#serversOf }
       pool = delegateConnections(
         Object.create(this.#pool),
@@ -145,7 +155,9 @@ export class ShardedMariadb implements AsyncDisposable {
   ): Promise<object[]> {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
-    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables)
+    const plans = await checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables, () =>
+      this.#onPrimary(asked[0]!.shard, async (connection) => readReferences(await sqlRunner(connection))),
+    )
     for (let i = 0; i < plans.length; i++) {
       const { grouped } = plans[i]!
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)

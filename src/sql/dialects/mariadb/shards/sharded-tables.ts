@@ -1,4 +1,6 @@
 import { DureError } from '../../../../foundation/errors.ts'
+import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
+import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 
@@ -27,6 +29,8 @@ export interface ShardedTable {
 export const quoted = (name: string): string => `\`${name.replaceAll('`', '``')}\``
 export const hexOf = (text: string): string => `x'${Buffer.from(text).toString('hex')}'`
 
+const TABLES = `select table_name as name, table_type as type, engine from information_schema.tables
+  where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`
 const INTERNAL_TABLES = /^dure_/
 const INTEGER = /^(tiny|small|medium|big)?int$/
 
@@ -99,9 +103,7 @@ export async function checkMovable(
 
 /** Reads the schemas of the sharded tables. `tables` must list every table of the database. */
 export async function readTables(runSql: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
-  const found =
-    await runSql(`select table_name as name, table_type as type, engine from information_schema.tables
-    where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`)
+  const found = await runSql(TABLES)
   checkTablesNamed(
     tables,
     found.map(({ name }) => name!).filter((name) => !INTERNAL_TABLES.test(name)),
@@ -150,4 +152,28 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
         .join(', '),
     }
   })
+}
+
+/** Counts the rows of the tables that the user may read. */
+export async function countRows(runSql: RunSql): Promise<RowCounts> {
+  const counts = new Map<string, number>()
+  for (const { name } of await runSql(TABLES)) {
+    if (INTERNAL_TABLES.test(name!)) continue
+    const [row] = await runSql(
+      `select count(*) as count from (select 1 from ${quoted(name!)} limit ${COUNTED_ROWS_MAX}) counted`,
+    ).catch((error) => (error.code === 'ER_TABLEACCESS_DENIED_ERROR' ? [] : Promise.reject(error)))
+    if (row !== undefined) counts.set(name!, Number(row.count))
+  }
+  return counts
+}
+
+/** The foreign keys that refer to one unique column. */
+export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
+  const rows: readonly object[] =
+    await runSql(`select table_name as child, column_name as own, referenced_table_name as parent, referenced_column_name as other
+    from information_schema.key_column_usage where table_schema = database() and referenced_table_schema = database()
+    group by table_name, constraint_name having count(*) = 1 and (parent, other) in (
+      select table_name, min(column_name) from information_schema.statistics where table_schema = database() and not non_unique
+      group by table_name, index_name having count(*) = 1)`)
+  return rows as readonly Reference[]
 }

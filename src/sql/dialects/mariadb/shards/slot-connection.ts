@@ -1,5 +1,6 @@
 import type { EventEmitter } from 'node:events'
 import { DureError } from '../../../../foundation/errors.ts'
+import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
 import { CheckedOutConnection, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
@@ -52,11 +53,7 @@ export class SlotConnection extends CheckedOutConnection {
    * has to start on another shard.
    */
   #settings: Statement[] = []
-  /**
-   * The tail of the promise chain that runs statements one at a time. Without it, a statement that the caller queued
-   * without awaiting could run after an earlier error had ended the transaction.
-   */
-  #lastStatement: Promise<unknown> = Promise.resolve()
+  readonly #queue = new StatementQueue()
   #isReleased = false
   #isDestroyed = false
 
@@ -89,20 +86,15 @@ export class SlotConnection extends CheckedOutConnection {
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#drop(true)
-    else
-      void this.#lastStatement.then(() =>
-        this.#drop(this.#transaction !== 'none' || this.#settings.length > 0),
-      )
+    else this.#queue.afterAll(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
   }
 
   #serialized<Result>(run: () => Promise<Result>): Promise<Result> {
     if (this.#isReleased) return Promise.reject(releasedError())
-    const result = this.#lastStatement.then(async () => {
+    return this.#queue.run(async () => {
       this.#route ??= await this.#slot.follow()
       return run()
     })
-    this.#lastStatement = result.catch(() => undefined)
-    return result
   }
 
   async #run(statement: Statement): Promise<StatementResult> {
@@ -112,7 +104,13 @@ export class SlotConnection extends CheckedOutConnection {
       if (response !== undefined) return response
     }
     const kind = kindOf(statement.text)
-    if (kind === 'begin') return this.#begin(statement)
+    if (kind === 'begin') {
+      return this.#begin(statement).catch((error: unknown) => {
+        // Statements that are already queued for this transaction must not autocommit.
+        this.#transaction = 'lost'
+        throw error
+      })
+    }
     if (kind === 'commit') await this.#requireOpen().catch((error: unknown) => this.#fail(error))
     if (kind === 'commit' || kind === 'rollback') return this.#end(statement)
     if (kind === 'setting') {

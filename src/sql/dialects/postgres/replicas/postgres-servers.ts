@@ -11,6 +11,8 @@ import { StatementClassifier } from './statement-classifier.ts'
 
 /** The SQLSTATE of a query cancelled by its caller or by a timeout. Such a query is not retried. */
 const CANCELLED = '57014'
+/** The message of pg's `query_timeout` error, which has no code. */
+const TIMED_OUT = 'Query read timeout'
 /** The SQLSTATE of a write on a read-only server. */
 export const READ_ONLY = '25006'
 /**
@@ -127,7 +129,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   }
 
   protected isFinal(error: unknown): boolean {
-    return error instanceof Moved || codeOf(error) === CANCELLED
+    return error instanceof Moved || codeOf(error) === CANCELLED || (error as Error).message === TIMED_OUT
   }
 
   /** Whether retrying cannot fix the error, as for a wrong password, an unknown database or a missing privilege. */

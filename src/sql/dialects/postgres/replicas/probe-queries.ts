@@ -4,7 +4,7 @@ import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 
 const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint::text as started,
-  pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version`
+  pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version, current_database() as database`
 
 /**
  * Queries a server's system identifier, replication role, WAL position and timeline. It also returns the start time, to
@@ -84,6 +84,7 @@ interface ProbeClient extends Client {
 export const readReport = (row: Row): ServerReport => ({
   system: BigInt(row.system as string).toString(36),
   instance: BigInt(row.started as string).toString(36),
+  database: row.database as string,
   isPrimary: row.is_replica !== 'true',
   ...(row.hides_position !== undefined && { hidesPosition: true }),
   // The position is null on a replica that has replayed nothing yet.

@@ -2,18 +2,20 @@ import { EventEmitter } from 'node:events'
 import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
+import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 import { hasRow, isBroken, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
 import { promiseOrCallback, readArguments, type Statement, send } from './statement.ts'
+import { kindOf } from './statement-kind.ts'
 
 const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
 /** Matches a single transaction-control or `set` statement, which writes nothing. */
 const NON_WRITING = /^\s*(begin|start|set|rollback|abort)\b[^;]*;?\s*$/i
-const OPENING = /^\s*(begin|start|set)\b/i
-const CLOSING = /^\s*(rollback|abort)\b/i
 const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
 const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: undefined }
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
+
+const releasedError = (): Error => new Error('Client was released to the pool and is not queryable')
 
 /**
  * The queries that verify that a shard still owns the rows a statement uses. They may change after `moved` is called.
@@ -67,15 +69,21 @@ export class RoutedClient extends EventEmitter {
   readonly #route: Route
   readonly #ownership: OwnershipCheck | undefined
   /**
-   * The statements that opened the transaction, such as `begin`. They are kept until the shard ownership check has
-   * passed, so that they can be sent again to another shard.
+   * The statements that opened the transaction, such as `begin`. They are sent again if the rows turn out to be on
+   * another shard.
    */
   #opening: Statement[] = []
+  /** Whether the open transaction has passed the shard ownership check. */
+  #isEntered = false
+  /** Why the transaction could not start on its shard. Its remaining statements fail, instead of autocommitting. */
+  #enterError: unknown
+  /** pg reports an error before it receives the transaction status that follows it. */
+  #isStatusStale = false
   #holding: Promise<ServerConnection<PoolClient>> | undefined
   #held: PoolClient | undefined
   readonly #listeners = EVENTS.map((event) => [event, this.#forwarder(event)] as const)
-  /** Settles when this client has no reads in flight, so that a later statement cannot overtake them. */
-  #reads: Promise<unknown> | undefined
+  readonly #queue = new StatementQueue()
+  #isDestroyed = false
   #isReleased = false
   #afterStream: (() => void) | undefined
   /** Whether the client may have made a write whose WAL position the read-your-writes session has not recorded yet. */
@@ -92,11 +100,15 @@ export class RoutedClient extends EventEmitter {
 
   query(config: string | QueryConfig | Submittable, values?: unknown, callback?: unknown): unknown {
     if (typeof (config as Submittable | undefined)?.submit === 'function') {
-      void this.#submit(config as Submittable)
+      const stream = config as Submittable & { handleError?(error: unknown): void }
+      this.#enqueue(() => this.#submit(stream)).catch((error) => stream.handleError?.(error))
       return config
     }
     const asked = readArguments(config as string | QueryConfig, values, callback)
-    return promiseOrCallback(this.#run(asked.statement), asked.callback)
+    return promiseOrCallback(
+      this.#enqueue(() => this.#run(asked.statement)),
+      asked.callback,
+    )
   }
 
   /** As in pg: returns the connection to the pool, or closes it if `error` is set. */
@@ -105,9 +117,12 @@ export class RoutedClient extends EventEmitter {
       throw new Error('Release called on client which has already been released to the pool.')
     }
     this.#isReleased = true
-    if (this.#hasWritten) this.#afterStream?.()
-    this.#opening = []
-    this.#releaseConnection(error)
+    this.#isDestroyed = Boolean(error)
+    if (error) this.#releaseConnection(error)
+    this.#queue.afterAll(() => {
+      if (this.#hasWritten) this.#afterStream?.()
+      this.#releaseConnection(this.#isStatusStale)
+    })
   }
 
   /** As in pg: `I` when idle, `T` in a transaction, `E` in a failed transaction. */
@@ -131,14 +146,14 @@ export class RoutedClient extends EventEmitter {
     return this.#servers.all[0]!.driverClient.escapeLiteral(text)
   }
 
+  #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {
+    return this.#isReleased ? Promise.reject(releasedError()) : this.#queue.run(run)
+  }
+
   async #run(statement: Statement): Promise<QueryResult> {
-    if (this.#isReleased) throw new Error('Client was released to the pool and is not queryable')
-    if (this.#holding === undefined && this.#route === 'by-statement') {
-      if (this.#servers.classifier.isReadOnly(statement.text)) return this.#read(statement)
-      if (this.#reads !== undefined) await this.#reads
-    }
+    const isFree = this.#holding === undefined && this.#route === 'by-statement' && !this.#enterError
+    if (isFree && this.#servers.classifier.isReadOnly(statement.text)) return this.#read(statement)
     if (this.#route === 'replica') return send((await this.#hold()).client, statement)
-    if (COMMIT.test(statement.text) && (statement.values ?? []).length === 0) return this.#commit()
     if (this.#ownership !== undefined) return this.#runWithOwnershipCheck(this.#ownership, statement)
     const isFirst = this.#holding === undefined
     try {
@@ -158,23 +173,23 @@ export class RoutedClient extends EventEmitter {
   }
 
   #read(statement: Statement): Promise<QueryResult> {
-    const result =
-      this.#ownership === undefined
-        ? this.#servers.query(statement)
-        : readWithOwnershipCheck(
-            this.#servers,
-            this.#ownership,
-            statement,
-            (servers) => (this.#servers = servers),
-          )
-    const reads = Promise.allSettled([this.#reads, result]).then(() => {
-      if (this.#reads === reads) this.#reads = undefined
-    })
-    this.#reads = reads
-    return result
+    if (this.#ownership === undefined) return this.#servers.query(statement)
+    return readWithOwnershipCheck(
+      this.#servers,
+      this.#ownership,
+      statement,
+      (servers) => (this.#servers = servers),
+    )
   }
 
-  /** Wraps a single statement in a transaction, so that its rows cannot move to another shard until it commits. */
+  /** The transaction status, as the server reported it after the latest statement. */
+  async #status(): Promise<string> {
+    // The server accepts an empty query even in a failed transaction.
+    if (this.#isStatusStale) await this.#held?.query('')
+    this.#isStatusStale = false
+    return this.getTransactionStatus()
+  }
+
   async #runWithOwnershipCheck(ownership: OwnershipCheck, statement: Statement): Promise<QueryResult> {
     if (ownership.beforeWrite === undefined) {
       throw new DureError(
@@ -182,26 +197,50 @@ export class RoutedClient extends EventEmitter {
         'this pool accepts only read-only statements: write through on(id) or each',
       )
     }
-    if ((OPENING.test(statement.text) || CLOSING.test(statement.text)) && !NON_WRITING.test(statement.text)) {
-      throw new DureError(
-        'invalid',
-        'on a shard, begin, set and rollback must stand alone: send what follows the semicolon as a separate query',
-      )
+    const kind = kindOf(statement.text)
+    const isEnd = kind === 'commit' || kind === 'rollback'
+    const enterError = this.#enterError
+    if (isEnd) this.#enterError = undefined
+    if (enterError && kind !== 'rollback') throw enterError
+    const status = await this.#status()
+    if (status === 'I') {
+      if (this.#isEntered) this.#opening = []
+      this.#isEntered = false
+      if (kind === 'rows') return this.#runAutocommit(ownership, statement)
+    } else if (status === 'T' && !isEnd && kind !== 'opening') await this.#enterOnce(ownership)
+    const result = await this.#write(statement)
+    if (kind === 'opening' && !this.#isEntered) this.#opening.push(statement)
+    if (isEnd) {
+      // After `and chain`, a new transaction is open, and needs its own check.
+      this.#isEntered = false
+      if (this.getTransactionStatus() === 'I') this.#opening = []
     }
-    if (OPENING.test(statement.text)) {
-      this.#opening.push(statement)
-      return this.#write(statement)
-    }
-    const isSingleStatement = this.getTransactionStatus() === 'I'
-    if (CLOSING.test(statement.text)) this.#opening = []
-    else if (isSingleStatement || this.#opening.length > 0) await this.#enter(ownership, isSingleStatement)
-    if (!isSingleStatement) return this.#write(statement)
+    return result
+  }
+
+  /** Wraps a single statement in a transaction, so that its rows cannot move to another shard until it commits. */
+  async #runAutocommit(ownership: OwnershipCheck, statement: Statement): Promise<QueryResult> {
     try {
+      await this.#enter(ownership, true)
       const result = await this.#write(statement)
       await this.#commit()
       return result
     } catch (error) {
-      if (this.getTransactionStatus() !== 'I') await this.#write(ROLLBACK).catch(() => undefined)
+      // Closing the connection also rolls back, and keeps later statements out of this transaction.
+      await this.#held?.query('rollback').catch(() => this.#releaseConnection(true))
+      throw error
+    } finally {
+      this.#opening = []
+    }
+  }
+
+  async #enterOnce(ownership: OwnershipCheck): Promise<void> {
+    try {
+      if (!this.#isEntered) await this.#enter(ownership, false)
+    } catch (error) {
+      this.#enterError = error
+      this.#opening = []
+      this.#releaseConnection(true)
       throw error
     }
   }
@@ -209,7 +248,7 @@ export class RoutedClient extends EventEmitter {
   /** Starts the transaction on the shard that owns its rows. */
   async #enter(ownership: OwnershipCheck, isToBegin: boolean): Promise<void> {
     const { client } = await this.#hold()
-    let isHere = await hasRow(client, `${isToBegin ? 'begin; ' : ''}${ownership.beforeWrite}`)
+    let isHere = await this.#lock(client, `${isToBegin ? 'begin; ' : ''}${ownership.beforeWrite}`)
     if (isToBegin) this.#opening.push(BEGIN)
     while (!isHere) {
       await send((await this.#hold()).client, ROLLBACK)
@@ -217,13 +256,25 @@ export class RoutedClient extends EventEmitter {
       this.#servers = await ownership.moved()
       const { client } = await this.#hold()
       for (const statement of this.#opening) await send(client, statement)
-      isHere = await hasRow(client, ownership.beforeWrite!)
+      isHere = await this.#lock(client, ownership.beforeWrite!)
     }
     ownership.onEnter?.()
-    this.#opening = []
+    this.#isEntered = true
+  }
+
+  /** Runs the ownership check. It locks a row, so a read-only transaction is made writable for that one query. */
+  async #lock(client: PoolClient, check: string): Promise<boolean> {
+    const isReadOnly =
+      this.#opening.some(({ text }) => /only/i.test(text)) &&
+      (await client.query('show transaction_read_only')).rows[0].transaction_read_only === 'on'
+    if (!isReadOnly) return hasRow(client, check)
+    const isHere = await hasRow(client, `set transaction read write; ${check}`)
+    if (isHere) await client.query('set transaction read only')
+    return isHere
   }
 
   async #write(statement: Statement): Promise<QueryResult> {
+    if (COMMIT.test(statement.text) && (statement.values ?? []).length === 0) return this.#commit()
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     this.#servers.recordStatement(client, statement.text)
@@ -231,6 +282,9 @@ export class RoutedClient extends EventEmitter {
     this.#hasWritten ||= !NON_WRITING.test(statement.text)
     try {
       const result = await send(client, statement)
+      const hasCommitted = [result].flat().some((each) => each?.command === 'COMMIT')
+      // A position query would take the snapshot of the transaction that follows the commit.
+      if (hasCommitted && client.getTransactionStatus() !== 'I') session.markInDoubt(report.system)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
       // Record the write's WAL position, for read-your-writes. If querying it fails, do not throw, because the write
       // has succeeded. Send the session's next read to the primary instead.
@@ -241,8 +295,7 @@ export class RoutedClient extends EventEmitter {
       this.#hasWritten = false
       return result
     } catch (error) {
-      if (isBroken(error)) session.markInDoubt(report.system)
-      throw error
+      return this.#fail(error, report.system)
     }
   }
 
@@ -258,45 +311,46 @@ export class RoutedClient extends EventEmitter {
       this.#hasWritten = false
       return committed
     } catch (error) {
-      if (isBroken(error)) session.markInDoubt(report.system)
-      throw error
+      return this.#fail(error, report.system)
     }
+  }
+
+  async #fail(error: unknown, system: string): Promise<never> {
+    // Even a failed query may have committed, in a procedure or in an earlier one of its statements.
+    this.#servers.session.markInDoubt(system)
+    this.#isStatusStale = true
+    // If this fails too, the status stays stale, and the first error is the one to report.
+    if (!isBroken(error)) await this.#status().catch(() => undefined)
+    throw error
   }
 
   /**
    * Runs a cursor or a stream. It occupies a real connection until all rows are read, so that connection is kept until
    * `release`, instead of being borrowed for one statement.
    */
-  async #submit(
-    query: Submittable & { handleError?(error: unknown, connection: unknown): void },
-  ): Promise<void> {
-    try {
-      if (
-        this.#ownership !== undefined &&
-        (this.getTransactionStatus() === 'I' || this.#opening.length > 0)
-      ) {
-        if (this.#ownership.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
-          throw new DureError(
-            'invalid',
-            'rows may move to another shard while a cursor or stream reads them: use it inside a transaction of on(id)',
-          )
-        }
-        await this.#enter(this.#ownership, false)
+  async #submit(query: Submittable): Promise<void> {
+    if (this.#ownership !== undefined) {
+      const { text = '' } = query as { readonly text?: string }
+      if ((await this.#status()) === 'I' || kindOf(text) !== 'rows') {
+        throw new DureError(
+          'invalid',
+          'rows may move to another shard while a cursor or stream reads them: use it inside a transaction of on(id)',
+        )
       }
-      const { session } = this.#servers
-      const { client, report } = await this.#hold()
-      this.#hasWritten = true
-      // A stream might write, but its WAL position cannot be recorded, because this class does not see when it ends. To
-      // preserve read-your-writes, send the session's first read after `release` to the primary. Before `release`, this
-      // client's reads use the stream's connection anyway.
-      if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
-      client.query(query)
-    } catch (error) {
-      query.handleError?.(error, undefined)
+      await this.#enterOnce(this.#ownership)
     }
+    const { session } = this.#servers
+    const { client, report } = await this.#hold()
+    this.#hasWritten = true
+    // A stream might write, but its WAL position cannot be recorded, because this class does not see when it ends. To
+    // preserve read-your-writes, send the session's first read after `release` to the primary. Before `release`, this
+    // client's reads use the stream's connection anyway.
+    if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
+    client.query(query)
   }
 
   #hold(): Promise<ServerConnection<PoolClient>> {
+    if (this.#isDestroyed) throw releasedError()
     this.#holding ??= this.#connect()
     return this.#holding
   }

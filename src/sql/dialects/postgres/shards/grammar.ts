@@ -18,7 +18,11 @@ function refine(plan: MergePlan, select: Select): MergePlan {
       `order by the selected expression itself, as in 'lower(${name}) collate "C"', or give the alias another name`,
     )
   }
-  return plan
+  const { clauses, selected, names } = select
+  const terms = selected.filter((term) => term.slice(-2).join(' ') !== 'collate "C"')
+  const expanded = selected.some((term) => term.at(-1) === '*') ? names : []
+  const words = [...terms, ...clauses.get('with')!, ...(clauses.get('from') ?? [])].flat()
+  return { ...plan, collatable: [...words.map(unquoted), ...expanded] }
 }
 
 /**

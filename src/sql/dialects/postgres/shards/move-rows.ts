@@ -1,4 +1,5 @@
 import { type SlotMove, slotOf } from '../../../shards/shard-map.ts'
+import type { ShardTables } from '../../../shards/shard-options.ts'
 import {
   type Digest,
   type Digests,
@@ -8,8 +9,8 @@ import {
   refuseSplitReference,
   verifyArrival,
 } from '../../../shards/verify-move.ts'
-import type { RunSql } from './move-session.ts'
-import { readForeignKeys, type ShardedTable } from './sharded-tables.ts'
+import { begin, type RunSql } from './move-session.ts'
+import { readForeignKeys, readTables, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
 const CHUNK_BYTES = 1_024 * 1_024
@@ -76,11 +77,33 @@ export async function stageAndDeleteRows(
   return digests
 }
 
+const idsSql = ({ relation, key }: ShardedTable): string =>
+  `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
+
+/** Returns the name of a sharded table that has rows in these hash slots. */
+export async function findTableIn(
+  runSql: RunSql,
+  shard: string,
+  tables: ShardTables,
+  slots: readonly number[],
+): Promise<string | undefined> {
+  const wanted = new Set(slots)
+  let found: string | undefined
+  await begin(runSql)
+  // Nothing is moved here, so it is enough to check the rows that the role can see.
+  await runSql('set local row_security = on')
+  for (const table of await readTables(runSql, shard, tables)) {
+    for await (const ids of fetchAll(runSql, idsSql(table), IDS_PER_BATCH))
+      if (ids.some((id) => wanted.has(slotOf(id)))) found ??= table.name
+  }
+  await runSql('rollback')
+  return found
+}
+
 async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
   await runSql(CREATE_IDS)
-  for (const { relation, key } of tables) {
-    const all = `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
-    for await (const found of fetchAll(runSql, all, IDS_PER_BATCH)) {
+  for (const table of tables) {
+    for await (const found of fetchAll(runSql, idsSql(table), IDS_PER_BATCH)) {
       const ids = found.filter((id) => slots.has(slotOf(id)))
       await runSql('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
     }

@@ -1,9 +1,10 @@
 import type { FieldDef } from 'pg'
-import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
+import { compareDecimals, compareValues, normalizeDecimal } from '../../../shards/compare-values.ts'
 import type { ValueRules } from '../../../shards/merge-rows.ts'
 import type { SortKey } from '../../../shards/mergeable.ts'
 import { refuseMerge } from '../../../shards/refuse-merge.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
+import { microsecondsOf } from './microseconds.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -12,6 +13,11 @@ const NUMBERS: ReadonlySet<number> = new Set([20, 21, 23, 26, 700, 701, 1700])
 /** The type OIDs of dates, timestamps, `uuid` and `bool`, whose string forms sort like their values. */
 const ORDERED_AS_STRINGS: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2950])
 const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
+const CHAR = 1042
+
+/** PostgreSQL ignores the trailing spaces of a `char` value. */
+const unpadded = (value: unknown, type: number): unknown =>
+  type === CHAR && typeof value === 'string' ? value.replace(/ +$/, '') : value
 
 /**
  * Returns a comparator that sorts a column as PostgreSQL does. Only types that sort identically on every server are
@@ -39,11 +45,20 @@ function comparatorFor(
   return ({ [column]: one }, { [column]: other }) => {
     // PostgreSQL sorts null last.
     if (one === null || other === null) return one === other ? 0 : sign * (one === null ? 1 : -1)
-    return sign * compare(one, other)
+    return (
+      sign *
+      (compare(unpadded(one, type), unpadded(other, type)) || microsecondsOf(one) - microsecondsOf(other))
+    )
   }
 }
 
 export const postgresValues: ValueRules<ShardResult<FieldDef>> = {
   comparatorFor,
-  isNumber: ({ dataTypeID }) => NUMBERS.has(dataTypeID),
+  groupKeyOf(value, { dataTypeID }) {
+    if (NUMBERS.has(dataTypeID)) return normalizeDecimal(value)
+    // An infinite date is a number, which JSON would turn into null.
+    if (value instanceof Date || typeof value === 'number')
+      return [String(Number(value)), microsecondsOf(value)]
+    return unpadded(value, dataTypeID)
+  },
 }

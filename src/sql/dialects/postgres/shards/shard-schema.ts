@@ -47,6 +47,13 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(row.version), slots, departure: await readDeparture(runSql) }
 }
 
+/** Identifies the database whatever its address. The system identifier would not do, because clones share it. */
+export async function readIdentity(runSql: RunSql): Promise<string> {
+  return JSON.stringify(
+    await runSql('select extract(epoch from pg_postmaster_start_time()), current_database()'),
+  )
+}
+
 /** A query that returns a row if the shard has the current version of Dure's bookkeeping tables. */
 export const SCHEMA_EXISTS_SQL = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
 

@@ -24,6 +24,9 @@ import { ReportQuery, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
+import { checkGroupedTypes } from './grouped-types.ts'
+import { keepingMicroseconds } from './microseconds.ts'
+import { findTableIn } from './move-rows.ts'
 import { sqlRunner } from './move-session.ts'
 import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
@@ -33,9 +36,11 @@ import {
   hasSlotSql,
   isUnchangedSql,
   lockSlotSql,
+  readIdentity,
   readState,
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
+import { countRows, readReferences } from './sharded-tables.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** The shards by name, each a URL or a primary with replicas. Names must not change. */
@@ -66,9 +71,10 @@ export class ShardedDatabase implements AsyncDisposable {
     const { shards, name = 'default', ...common } = options
     checkShards(shards, 'postgres')
     this.#driver = (options.pg ?? dependencies.loadDriver()) as Driver
+    const pool = { ...common.pool, types: keepingMicroseconds(common.pool?.types ?? this.#driver.types) }
     const open = (shard: string | Pick<ReplicatedDatabaseOptions, 'primary' | 'replicas'>) =>
       new ReplicatedDatabase(
-        { ...common, ...(typeof shard === 'string' ? { primary: shard } : shard) },
+        { ...common, pool, ...(typeof shard === 'string' ? { primary: shard } : shard) },
         dependencies,
       )
     this.#databases = new Map(Object.entries(shards).map(([shard, given]) => [shard, open(given)]))
@@ -78,9 +84,16 @@ export class ShardedDatabase implements AsyncDisposable {
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
       inspect: (shard) =>
         this.#onPrimary(shard, async (client) => {
-          const state = await readState(sqlRunner(client))
-          return state && { ...state, position: await positionOf(client) }
+          const runSql = sqlRunner(client)
+          const state = await readState(runSql)
+          return {
+            identity: await readIdentity(runSql),
+            state: state && { ...state, position: await positionOf(client) },
+          }
         }),
+      countRows: (shard) => this.#onPrimary(shard, (client) => countRows(sqlRunner(client))),
+      findTableIn: (shard, tables, slots) =>
+        this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), shard, tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
@@ -102,7 +115,7 @@ export class ShardedDatabase implements AsyncDisposable {
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
       pool = delegatingPool(this.#driver, this.#servers, async () => {
-        const { map } = await this.#router.currentMap()
+        const map = await this.#router.mapFor(slot)
         return new RoutedClient(
           this.#serversOf(map.slots[slot]!),
           'by-statement',
@@ -119,8 +132,8 @@ export class ShardedDatabase implements AsyncDisposable {
    * between shards meanwhile.
    *
    * Guarantee: the result equals that of one database holding all rows. Each row is seen once, even during a move. A
-   * query that cannot be merged exactly is rejected as `invalid`, with the reason. Each shard queries only its own
-   * rows, so a join matches only rows on the same shard.
+   * query that cannot be merged exactly is rejected as `invalid`, with the reason. Joins and subqueries are checked
+   * against the shard keys that `rebalance` was given; until then, they match only rows on the same shard.
    */
   async search<Row extends object>(
     run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
@@ -129,10 +142,20 @@ export class ShardedDatabase implements AsyncDisposable {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
     const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
-    const plans = checkMergeable(asked, options, aggregates, postgresGrammar, tables)
-    for (const [i, { grouped }] of plans.entries()) {
-      if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
-        await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
+    const plans = await checkMergeable(asked, options, aggregates, postgresGrammar, tables, () =>
+      this.#onPrimary(asked[0]!.shard, (client) => readReferences(sqlRunner(client))),
+    )
+    const { combine } = options
+    for (const plan of new Set(plans)) {
+      const { shard, fields } = asked[plans.indexOf(plan)]!
+      const { pool } = this.#databases.get(shard)!
+      if (plan.grouped !== undefined) await refuseShadowedColumns(pool, plan.grouped)
+      if (combine !== undefined)
+        await checkGroupedTypes(
+          pool,
+          plan,
+          fields.filter(({ name }) => !Object.hasOwn(combine, name)),
+        )
     }
     return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]
   }
@@ -192,7 +215,9 @@ export class ShardedDatabase implements AsyncDisposable {
 
   #prepare(map: ShardMap, shard: string): Promise<Position | undefined> {
     return this.#onPrimary(shard, async (client) => {
-      if ((await client.query(SCHEMA_EXISTS_SQL)).rowCount !== 0) return undefined
+      const hasTables = (await client.query(SCHEMA_EXISTS_SQL)).rowCount !== 0
+      // A schema-only dump of another shard has the tables, but no state.
+      if (hasTables && (await readState(sqlRunner(client))) !== undefined) return undefined
       await client.query(createShardSql(map, shard))
       return positionOf(client)
     })

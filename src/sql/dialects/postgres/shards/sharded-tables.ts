@@ -1,3 +1,5 @@
+import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
+import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 import type { RunSql } from './move-session.ts'
@@ -28,7 +30,7 @@ export interface ForeignKey {
 }
 
 const TABLES = `
-select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, (
+select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, n.oid as schema, (
   select coalesce(json_agg(json_build_object(
     'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod),
     'generated', (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = attnum and attgenerated <> '')
@@ -60,6 +62,9 @@ union all select format('the partition %s is a foreign table, which a move canno
 union all select format('the trigger %I on %s would run for moved rows: disable it, or give it the condition "when (current_setting(''dure.moving'', true) is distinct from ''on'')"', tgname, name)
   from moved join pg_trigger t on tgrelid = moved.oid join pg_proc p on p.oid = tgfoid
   where not tgisinternal and tgenabled in ('O', 'A') and tgtype & 12 <> 0 and strpos(pg_get_triggerdef(t.oid) || prosrc, 'dure.moving') = 0
+union all select format('%s.%I may refer to large objects, which do not move: store the contents as bytea', name, attname)
+  from moved join pg_attribute on attrelid = moved.oid and attnum > 0 join pg_type t on t.oid = atttypid left join pg_type e on e.oid = t.typelem
+  where 'oid'::regtype in (t.oid, t.typbasetype, e.oid, e.typbasetype) and exists (select from pg_largeobject_metadata)
 union all select format('the rule %I on %s would rewrite the move: drop or disable it', rulename, name)
   from moved join pg_rewrite on ev_class = moved.oid where ev_type in ('3', '4') and ev_enabled in ('O', 'A')`
 
@@ -125,4 +130,26 @@ export async function checkMovable(
     ...obstacles.map(({ problem }) => problem!),
     ...unmoved.map(({ child, parent, name }) => unmovedReference(child, parent, name)),
   ])
+}
+
+/** Counts the rows of the tables that the role may read. Under row-level security, a table with any data counts as 1. */
+export async function countRows(runSql: RunSql): Promise<RowCounts> {
+  const counts = new Map<string, number>()
+  const tables = await runSql(`select name, relation, case when row_security_active(oid) then
+    sign(pg_relation_size(oid) + (select coalesce(sum(pg_relation_size(relid)), 0) from pg_partition_tree(oid))) end as count
+    from (${TABLES}) listed where has_schema_privilege(schema, 'usage') and has_any_column_privilege(oid, 'select')`)
+  for (const { name, relation, count } of tables) {
+    const counting = `select count(*) from (select from ${relation} limit ${COUNTED_ROWS_MAX}) counted`
+    counts.set(name!, Number(count ?? (await runSql(counting))[0]!.count))
+  }
+  return counts
+}
+
+/** The foreign keys that refer to one unique column. */
+export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
+  const rows: readonly object[] =
+    await runSql(`select conrelid::regclass as child, c.attname as own, confrelid::regclass as parent, p.attname as other
+    from pg_constraint join pg_attribute c on c.attrelid = conrelid and conkey = array[c.attnum]
+    join pg_attribute p on p.attrelid = confrelid and confkey = array[p.attnum] where contype = 'f' and convalidated`)
+  return rows as readonly Reference[]
 }

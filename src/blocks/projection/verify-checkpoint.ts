@@ -1,0 +1,26 @@
+import type { EventLog } from '../../ports/event-log/event-log.ts'
+import { isAtLeast, isBefore, positionToText } from '../../ports/event-log/position.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { Checkpoint } from './projection-target.ts'
+
+export const refuseCheckpoint = (found: string): never =>
+  refuseArgument(
+    `the checkpoint of the projection ${found}`,
+    'connect to its original source, or raise the version to rebuild the projection from this one',
+  )
+
+/** Throws `invalid` if the checkpoint comes from another log, or from events that a restore has undone. */
+export async function verifyCheckpoint(
+  { log, name }: { readonly log: EventLog; readonly name: string },
+  { position = [], topic = name, last }: Checkpoint,
+): Promise<void> {
+  if (topic !== name) refuseCheckpoint(`belongs to the topic ${topic}, not to ${name}`)
+  const { start, end } = await log.extent(name)
+  if (!isAtLeast(end, position))
+    refuseCheckpoint(`is at ${positionToText(position)}, but ${name} ends at ${positionToText(end)}`)
+  if (last === undefined || isBefore(last, start)) return
+  const from = end.with(last.partition, last.offset)
+  for await (const [event] of log.read(name, { from, to: end.with(last.partition, last.offset + 1) }))
+    if (event !== undefined && event.id !== last.id)
+      refuseCheckpoint(`follows the event ${last.id}, but ${name} has the event ${event.id} in its place`)
+}

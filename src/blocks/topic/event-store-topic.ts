@@ -1,0 +1,58 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { hasCode } from '../core/classify-error.ts'
+import { readDeadLetterData } from '../core/dead-letter.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
+import type { TopicContext } from './topic-context.ts'
+
+// An event store publishes to the topic of the same name. These rules keep that topic consistent with its streams.
+
+/** The field that holds the version of an event store's event. It is omitted for version 1. */
+export const VERSION = '@version'
+
+/** The names of the event stores that each client has declared. */
+const reserved = new WeakMap<KeyValueStore, Set<string>>()
+
+export function reserveTopic(store: KeyValueStore, topic: string): void {
+  reserved.set(store, (reserved.get(store) ?? new Set<string>()).add(topic))
+}
+
+/** Whether an event store of this name has a stream. */
+export async function hasStreams(
+  store: KeyValueStore,
+  name: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  try {
+    for await (const _ of store.range(prefixRange(utf8(`+stream\0${name}\0`)), { ...options, limit: 1 }))
+      return true
+  } catch (error) {
+    // A user of a topic may lack read access to event stores. The topic is then treated as an ordinary one.
+    if (!hasCode(error, 'forbidden')) throw error
+  }
+  return false
+}
+
+/** Throws `invalid` if this client has declared an event store that uses the topic. */
+export function checkNotReserved({ store, log }: TopicContext, topic: string): void {
+  if (log instanceof StoredEventLog && reserved.get(store)?.has(topic)) refusePublishing(topic)
+}
+
+export function refusePublishing(topic: string): never {
+  return refuseArgument(
+    `cannot publish to the topic ${topic}, which holds the events of the event store ${topic}`,
+    'append with decide, or use a topic with another name',
+  )
+}
+
+/** Gives corrected data the version of the event that it replaces, unless it has its own. Otherwise it is upcast again. */
+export async function withVersionOf(original: Uint8Array, corrected: Uint8Array): Promise<Uint8Array> {
+  const parse = (bytes: Uint8Array): Record<string, unknown> | null => JSON.parse(text(bytes))
+  const before = await readDeadLetterData(original, parse)
+  const after = parse(corrected)
+  if (before?.[VERSION] === undefined || before.type === undefined || before.type !== after?.type)
+    return corrected
+  return utf8(JSON.stringify({ [VERSION]: before[VERSION], ...after }))
+}

@@ -1,0 +1,101 @@
+import { inspect } from 'node:util'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { testSeeds } from '../../../src/proof/simulation/scenarios/test-seeds.ts'
+import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
+import type { MergeOptions } from '../../../src/sql/shards/shard-options.ts'
+import { columnsOf, randomSearch, TABLES } from './random-search.ts'
+import { type Database, dialects, newDure, type Rows, type Shop } from './shard-servers.ts'
+
+const SEARCHES_PER_SEED = 5
+const SUM = { combine: { total: 'sum' } } as const
+const POSTGRES_TYPES = `create extension citext; create type mood as enum ('sad', 'glad');
+  create collation caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`
+
+for (const { name, isPostgres, isInstalled, start } of dialects) {
+  describe.runIf(isInstalled())(`search on ${name} against one database`, { timeout: 120_000 }, () => {
+    const cleanup = new AsyncDisposableStack()
+    let whole: Database
+    let shop: Shop
+    beforeAll(async () => {
+      const server = await start(cleanup)
+      whole = await server.create()
+      const [a, b, c] = [await server.create(), await server.create(), await server.create()]
+      const all = [whole, a, b, c]
+      const columns = Object.entries(columnsOf(isPostgres))
+      const random = new SeededRandom(1)
+      const nullOr = (value: unknown) => (random.chance(0.15) ? 'null' : `'${value}'`)
+      const rowOf = (id: number) =>
+        `(${id}, ${nullOr(random.integer(1, 14))}, ${columns.map(([, [, ...values]]) => nullOr(random.pick(values)))})`
+      if (isPostgres) for (const each of all) await each.query(POSTGRES_TYPES)
+      for (const [table, length] of Object.entries({ products: 5, customers: 12, orders: 20 })) {
+        const rows = Array.from({ length }, (_, i) => rowOf(i + 1))
+        for (const each of all)
+          await each.query(
+            `create table ${table} (id int, customer int, ${columns.map(([column, [type]]) => `${column} ${type}`)})`,
+          )
+        for (const each of table === 'products' ? all : [whole, a])
+          await each.query(`insert into ${table} values ${rows}`)
+      }
+      shop = cleanup.use(server.open(newDure(), { a: a.url, b: b.url, c: c.url }))
+      await shop.rebalance(TABLES)
+      // Without statistics, the planner expects large joins and compiles them.
+      if (isPostgres) for (const each of all) await each.query('analyze products, customers, orders')
+    }, 180_000)
+    afterAll(() => cleanup.disposeAsync(), 60_000)
+
+    async function expectSame(text: string, options: MergeOptions = {}): Promise<void> {
+      const shown = (rows: Rows) => {
+        const lines = rows.map((row) => inspect(Object.values(row)))
+        return options.orderBy === undefined ? lines.sort() : lines
+      }
+      expect(shown(await shop.search(text, options)), text).toEqual(shown(await whole.query(text)))
+    }
+
+    test.each(testSeeds(process.env.DURE_SEED || '1-30'))(
+      'seed %i gives the same rows or a refusal',
+      async (seed) => {
+        const random = new SeededRandom(seed)
+        let merged = 0
+        for (let attempt = 0; merged < SEARCHES_PER_SEED; attempt++) {
+          expect(attempt, 'nearly every statement is refused').toBeLessThan(100)
+          const { text, options } = randomSearch(random, isPostgres)
+          try {
+            await expectSame(text, options)
+            merged++
+          } catch (error) {
+            if (!(error as Error).message.startsWith("search can't merge this")) throw error
+          }
+        }
+      },
+    )
+
+    test.each([
+      'count(*) as total from customers c left join orders o on o.customer = c.id where o.id is null',
+      'count(*) as total from customers c, orders o, products p where p.id = o.n and c.id = o.customer',
+      'count(*) as total from orders a join orders b using (customer)',
+      'count(*) as total from customers c where not exists (select 1 from orders where customer = c.id)',
+      'count(*) as total from customers where id in (select customer from orders where n = 1)',
+      'count(*) as total from customers c join (select customer as who from orders) o on who = c.id',
+      'p.id, count(o.id) as total from products p left join orders o on o.n = p.id where p.id > 1 group by 1',
+    ])('merges select %s', (text) => expectSame(`select ${text}`, SUM))
+
+    test.each([
+      ['products p left join orders o on o.n = p.id where o.n is null', 'its own copy'],
+      ['orders p join orders o on o.n = p.n', 'o is not joined by its shard key'],
+      ['customers p where exists (select 1 from orders where customer = id)', 'orders is not joined'],
+      ['customers p where id not in (select customer from orders)', 'orders is not joined'],
+    ])('refuses to count %s', async (from, reason) => {
+      await expect(shop.search(`select count(p.id) as total from ${from}`, SUM)).rejects.toThrow(reason)
+    })
+
+    test('refuses groups that shards may spell differently', async () => {
+      const by = (term: string) => `select ${term} as k, count(*) as total from orders group by 1`
+      for (const term of isPostgres ? ['mail', 'span', 'word collate caseless'] : ['word'])
+        await expect(shop.search(by(term), SUM)).rejects.toThrow(/the type|collation/)
+      for (const term of isPostgres
+        ? ['lower(mail::text) collate "C"', 'word', 'mood', 'seen', 'due']
+        : ['seen'])
+        await expectSame(by(term), SUM)
+    })
+  })
+}

@@ -1,0 +1,39 @@
+import type { Guarantees } from '../harness/verify.ts'
+
+/** The single row of the read model: the version that wrote it, and the events that it has applied. */
+export interface Row {
+  readonly version: number
+  readonly ids: readonly number[]
+}
+
+export interface History {
+  /** The events in the order of the log, including trimmed ones. */
+  readonly log: { readonly stream: string; readonly id: number }[]
+  readonly decided: number[]
+  readonly states: Map<string, readonly number[]>
+  /** The offsets at which a version may start. */
+  readonly origins: Set<number>
+  readonly reads: Row[]
+}
+
+export const guarantees: Guarantees<History> = {
+  *'the log has each decided event once'({ log, decided }) {
+    const ids = log.map(({ id }) => id).sort((left, right) => left - right)
+    if (`${ids}` !== `${decided}`) yield `the log has ${ids}`
+  },
+  *'the state of a stream is the fold of its events'({ log, states }) {
+    for (const [name, state] of states) {
+      const ids = log.filter(({ stream }) => stream === name).map(({ id }) => id)
+      if (`${state}` !== `${ids}`) yield `${name} has ${state} instead of ${ids}`
+    }
+  },
+  *'a read model is the fold of a prefix of the events'({ log, origins, reads }) {
+    for (const { version, ids } of reads)
+      if (![...origins].some((origin) => ids.every((id, at) => log[origin + at]?.id === id)))
+        yield `version ${version} has ${ids}`
+  },
+  *'a read model never goes back'({ log, reads }) {
+    const offsets = reads.map(({ ids }) => log.findIndex(({ id }) => id === ids.at(-1)))
+    if (offsets.some((offset, at) => offset < (offsets[at - 1] ?? 0))) yield `it was at ${offsets}`
+  },
+}
