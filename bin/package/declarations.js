@@ -1,13 +1,12 @@
 // Writes the declarations that the entries reach into dist/types.
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { root } from '../paths.js'
 import { dist, entryNames } from './layout.js'
-
-const RELATIVE_IMPORT = /(?:from |import ?\(?)['"](\.[^'"]*)\.[jt]s['"]/g
+import { reachableDeclarations } from './reachable-declarations.js'
 
 export async function writeDeclarations() {
   const emitted = mkdtempSync(join(tmpdir(), 'dure-declarations-'))
@@ -31,15 +30,9 @@ async function emit(outDir) {
 }
 
 function copyReachable(from, to) {
-  const reached = new Set(entryNames.map((name) => join('entries', `${name}.d.ts`)))
-  for (const path of reached) {
-    const text = readFileSync(join(from, path), 'utf8')
+  const entries = entryNames.map((name) => join('entries', `${name}.d.ts`))
+  for (const [path, text] of reachableDeclarations(from, entries)) {
     mkdirSync(dirname(join(to, path)), { recursive: true })
     writeFileSync(join(to, path), text)
-    for (const [, specifier] of text.matchAll(RELATIVE_IMPORT)) {
-      const imported = join(dirname(path), `${specifier}.d.ts`)
-      // Examples in doc comments import files that do not exist.
-      if (existsSync(join(from, imported))) reached.add(imported)
-    }
   }
 }
