@@ -100,6 +100,33 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     },
   )
 
+  test('a new version does not inherit the privileges and views that create has defined', async () => {
+    const { from, deploy, query, removeOlder } = setUp('own')
+    const create = `create function secret() returns int language sql as 'select 1'`
+    await from.publish(`do $$ begin create table made_in_savepoint (id int primary key);
+      exception when duplicate_table then null; end $$; alter table sale add made_by_handler int`)
+    await deploy(
+      1,
+      `${create}; ${TABLE}; grant select on sale to public; alter table sale enable row level security;
+      create view public.own_notes as select note from sale`,
+    )
+    await query('revoke execute on function own.secret from public')
+    await deploy(2, `${create}; create table sale (id int)`)
+    await removeOlder()
+    expect(
+      await query(`select relrowsecurity, has_table_privilege('public', oid, 'select') as reads,
+      has_function_privilege('public', 'own.secret()', 'execute') as calls, to_regclass('own_notes') as view
+      from pg_class where oid = 'own.sale'::regclass`),
+    ).toEqual([{ relrowsecurity: false, reads: false, calls: false, view: null }])
+  })
+
+  test('a column that the application has added prevents the switch', async () => {
+    const { deploy, refusal, query } = setUp('widened')
+    await deploy(1)
+    await query('alter table widened.sale add remark text')
+    expect(await refusal(2)).toContain('column sale.remark')
+  })
+
   test('a version of an earlier release continues, and its unknown tables are not dropped', async () => {
     const { deploy, query, removeOlder } = setUp('legacy')
     await deploy(1)
@@ -111,12 +138,13 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     await removeOlder()
   })
 
-  test("create cannot drop the application's table", async () => {
-    const { refusal, query } = setUp('dropping')
-    await query('create table customer as select 1')
-    expect(await refusal(1, 'drop table if exists customer; create table customer ()')).toContain(
-      'public.customer',
-    )
+  test('create drops an object of the application only by its qualified name', async () => {
+    const { deploy, refusal, query } = setUp('dropping')
+    await query('create table customer as select 1; create table supplier (); create table obsolete ()')
+    const create = `drop table if exists customer; create table customer (); ${TABLE}`
+    expect(await refusal(1, `${create}; select from supplier`)).toContain('public.customer')
+    await deploy(1, `${create}; drop table public.obsolete`)
+    expect(await query(`select to_regclass('obsolete') as found`)).toEqual([{ found: null }])
     expect(await query('select * from public.customer')).toHaveLength(1)
   })
 

@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { EventStoreOptions } from './event-store.ts'
 
 interface Payment {
@@ -28,7 +29,7 @@ test('a snapshot from before an upcast is ignored', () =>
   }))
 
 test.for([
-  [undefined, 500, 1],
+  [undefined, 5, 1],
   [1, 500, 0],
   [2, 5, 0],
 ])(
@@ -50,7 +51,7 @@ test.for([
 test('renames that form a cycle are refused', () =>
   inVirtualTime(async ({ start }) => {
     const store = accounts(start().dure, {
-      upcast: { 'a@1': () => ({ type: 'b' }), 'b@1': () => ({ type: 'a' }) },
+      upcast: { 'a@1': () => ({ type: 'b', '@version': 1 }), 'b@1': () => ({ type: 'a', '@version': 1 }) },
     })
     await expect(store.upcast({ type: 'a' })).rejects.toThrow('a@1, b@1 form a cycle')
   }))
@@ -97,23 +98,24 @@ test.for(['topic', 'event store'])(
     }),
 )
 
-test('an async evolve is awaited, and one that returns nothing is refused', () =>
+test('an async evolve is awaited, and one that returns nothing is reported', () =>
   inVirtualTime(async ({ start }) => {
-    const { dure } = start()
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
     const evolve = (async (sum: number, { amount }: Payment) => sum + amount) as never
     expect(await accounts(dure, { evolve }).decide('a', () => [paid(1), paid(2)])).toBe(3)
     expect((await accounts(dure, { evolve }).get('a')).state).toBe(3)
     const forgetful = accounts(dure, { evolve: () => undefined as never })
-    await expect(forgetful.get('a')).rejects.toThrow('returned undefined')
-    await expect(forgetful.decide('b', () => [paid(1)])).rejects.toThrow('returned undefined')
-    expect((await accounts(dure).get('b')).length).toBe(0)
+    expect(await forgetful.get('a')).toEqual({ state: undefined, length: 2 })
+    expect(logger.events()).toEqual(['state-undefined'])
   }))
 
-test("publishing to an event store's topic is refused", () =>
+test("publishing to an event store's topic is reported", () =>
   inVirtualTime(async ({ start }) => {
-    const { dure } = start()
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
     await accounts(dure).decide('a', () => [paid(1)])
     const topic = dure.topic<Payment>('accounts')
-    await expect(topic.publish(paid(1))).rejects.toThrow('append with decide')
-    await expect(dure.transact((tx) => tx.publish(topic, paid(1)))).rejects.toThrow('append with decide')
+    expect(await topic.publish(paid(1))).toEqual({ cursor: '2' })
+    expect(logger.events()).toEqual(['event-without-stream'])
   }))

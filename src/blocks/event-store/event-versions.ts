@@ -114,18 +114,15 @@ export class EventVersions<Event> {
         const { [VERSION]: stated, ...renamed } = event
         event = renamed
         version = stated as number
-      } else if (this.#currentVersionOf(typeOf(event)) > 1) {
-        this.#warnOfRename(name, typeOf(event))
-        version = 1
-      }
+      } else if (this.#currentVersionOf(typeOf(event)) > 1) this.#warnOfRename(name, typeOf(event), version)
     }
   }
 
-  /** Version 1 is right for a type that the rename introduced, but may be wrong for a type that existed before. */
-  #warnOfRename(upcast: string, type: string): void {
+  /** The count of versions continues across a rename. That is wrong if the new type got its upcasts after the rename. */
+  #warnOfRename(upcast: string, type: string, version: number): void {
     const where = `event store ${this.#store}`
-    const message = `${where}: the upcast ${upcast} returns an event ${type}, which is read as version 1: ${RENAME_ADVICE}`
-    logOf(this.#context).warnOnce({ event: 'upcast-version-assumed', where }, message, message)
+    const message = `${where}: the upcast ${upcast} returns an event ${type}, which is read as version ${version} and skips the upcast ${type}@1: ${RENAME_ADVICE}`
+    logOf(this.#context).warnOnce({ event: 'upcast-version-assumed', where }, message)
   }
 
   #currentVersionOf(type: string): number {

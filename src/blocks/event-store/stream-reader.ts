@@ -1,8 +1,8 @@
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { logOf } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import type { EventVersions } from './event-versions.ts'
 import { type IsolatedState, StateIsolator } from './isolated-state.ts'
@@ -96,15 +96,18 @@ export class StreamReader<State, Event> {
     return taken === undefined ? this.#replay(rows, { from: undefined, length }, call()) : taken.state
   }
 
-  /** Applies one event. Throws `invalid` if the application's `evolve` has lost the state by returning nothing. */
+  /** Applies one event. A result of `undefined` may be a forgotten `return`, but also the state of a deleted entity. */
   async evolve(state: State, event: Event): Promise<State> {
     const { name, evolve } = this.#fold
     const next = await evolve(state, event)
-    if (next !== undefined || this.#mayBeUndefined) return next
-    return refuseArgument(
-      `evolve of the event store ${name} returned undefined`,
-      'return the state for every event, also after mutating it, or null for no state',
-    )
+    if (next === undefined && !this.#mayBeUndefined) {
+      const where = `event store ${name}`
+      logOf(this.#context).warnOnce(
+        { event: 'state-undefined', where },
+        `${where}: evolve returned undefined, which is now the state: return the state for every event, also after mutating it, or null for no state`,
+      )
+    }
+    return next
   }
 
   async #replay(

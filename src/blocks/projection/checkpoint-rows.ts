@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { PROJECTION_CHECKPOINTS } from '../../ports/access/block-permissions.ts'
 import type { EventPlace, LogPosition } from '../../ports/event-log/event-log.ts'
-import { earlier } from '../../ports/event-log/position.ts'
+import { earlier, isAtLeast } from '../../ports/event-log/position.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
@@ -57,11 +57,14 @@ export const sqlCheckpointKey = (projection: string, version: number | ''): Uint
 /** A random id by which an SQL projection recognizes this store. */
 export const storeIdKey = (projection: string): Uint8Array => utf8(`${PROJECTIONS}${projection}\0store-id`)
 
-/** Returns the position before which every projection of a topic has applied all events, capped at `end`. */
+/**
+ * Returns the position before which every projection of a topic has applied all events, capped at `end`. A projection
+ * that is behind the `start` of the log cannot continue, so it retains nothing.
+ */
 export async function appliedByAllProjections(
   store: KeyValueStore,
   topic: string,
-  end: LogPosition,
+  { start = [], end }: { readonly start?: LogPosition | undefined; readonly end: LogPosition },
 ): Promise<LogPosition> {
   let before = end
   for await (const { key, value } of store.range(PROJECTION_CHECKPOINTS)) {
@@ -69,7 +72,8 @@ export async function appliedByAllProjections(
     // A malformed checkpoint that does not mention this topic must not stop its retention.
     if (!kind?.endsWith('checkpoint') || !text(value).includes(topic)) continue
     const checkpoint = readCheckpoint(key, value)
-    if (checkpoint.topic === topic) before = earlier(before, checkpoint.position)
+    if (checkpoint.topic === topic && isAtLeast(checkpoint.position, start))
+      before = earlier(before, checkpoint.position)
   }
   return before
 }

@@ -75,6 +75,24 @@ test('on a trimmed log, the first build warns and a rebuild needs consent', asyn
   expect(await total()).toBe(1)
 })
 
+test('a rebuild needs no consent if the live version lacks the same events', async () => {
+  const { payments, pay, deploy, totals } = await setUp()
+  await pay(2)
+  await payments.trim({ upTo: '1' })
+  await deploy(1)
+  await deploy(2)
+  await totals(2).upTo('2', { waitMs: 1 })
+})
+
+test('a projection that is behind the start of the log retains nothing', async () => {
+  const { payments, pay, deploy } = await setUp()
+  await deploy(1)
+  await pay(1)
+  await payments.remove()
+  await pay(1)
+  expect(await payments.trim({ upTo: '2' })).toBe(1)
+})
+
 test('a checkpoint is not used for another topic', async () => {
   const { dure, pay, deploy, totals } = await setUp()
   await pay(1)

@@ -115,7 +115,11 @@ export class Projector<Data, Access> {
           continue
         }
         const isRebuild = live !== undefined && live < version
-        const position = await this.#catchUp(await this.#start(isRebuild, leadership), isRebuild, leadership)
+        const position = await this.#catchUp(
+          await this.#start(isRebuild ? live : undefined, leadership),
+          isRebuild,
+          leadership,
+        )
         if (leadership.signal.aborted) return
         this.#isPromoting = true
         if (live !== version) await target.promote(version)
@@ -208,7 +212,7 @@ export class Projector<Data, Access> {
   }
 
   /** Returns the position to continue from. A new version first stores a checkpoint, which retains its events. */
-  async #start(isRebuild: boolean, leadership: Claim): Promise<LogPosition> {
+  async #start(replaced: number | undefined, leadership: Claim): Promise<LogPosition> {
     const { name, version, source, target, allowTrimmed } = this.#options
     await target.attach?.(version)
     const checkpoint = await target.checkpoint(version)
@@ -221,7 +225,11 @@ export class Projector<Data, Access> {
       const where = `projection ${name}`
       const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
       const advice = 'set allowTrimmed: true if the retained events are enough'
-      if (isRebuild) refuseArgument(found, advice)
+      if (replaced !== undefined) {
+        // The rebuild loses nothing if the version that it replaces has not seen those events either.
+        const { topic, origin = [] } = await target.checkpoint(replaced)
+        if (topic !== source.name || !isAtLeast(origin, start)) refuseArgument(found, advice)
+      }
       logOf(this.#context).warnOnce(
         { event: 'projection-incomplete', where },
         `${where}: ${found}: ${advice}`,

@@ -1,11 +1,22 @@
 import { DureError } from '../../foundation/errors.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { errorText } from '../core/error-text.ts'
 
 // Queries of PostgreSQL's catalog that keep the application's objects safe when a version's schema is replaced.
 
-/** Everything that `drop schema $1 cascade` reaches. An internal part, such as a view's rule, leads to its owner. */
+/**
+ * Whether this transaction, or one of its savepoints or exception blocks, wrote a visible row. Their ids are not lower
+ * than its own, and are not completed. `xmin` wraps around, so an id far in the future belongs to an old row.
+ */
+const IS_NEW_SQL = `(select case when xid < horizon then pg_xact_status(xid::text::xid8) = 'in progress'
+    else xid < horizon + 100000 end
+  from (select pg_current_xact_id()::text::bigint as own, pg_snapshot_xmax(pg_current_snapshot())::text::bigint as horizon) as now,
+    lateral (select own + ((xmin::text::bigint - own) & 4294967295) as xid) as writer)`
+
+/**
+ * Everything that `drop schema $1 cascade` reaches, and the columns of its tables. An internal part, such as a view's
+ * rule, leads to its owner.
+ */
 const DEPENDENTS_SQL = `with recursive reached (class, id, sub) as (
     select tableoid, oid, 0 from pg_namespace where nspname = $1::text
     union select next.* from reached, lateral (
@@ -17,25 +28,32 @@ const DEPENDENTS_SQL = `with recursive reached (class, id, sub) as (
     type || ' ' || regexp_replace(identity, '(?<!\\w)' || quote_ident($1) || '\\.', '', 'g') as key,
     coalesce(schema = $1, strpos(identity, ' ' || quote_ident($1) || '.') > 0)::text as "isInside", "isNew"
   from reached, pg_identify_object(class, id, sub), lateral (
-    select bool_and(xmin = pg_current_xact_id()::xid)::text as "isNew",
+    select bool_and(${IS_NEW_SQL})::text as "isNew",
       bool_or(deptype = 'i' and refobjid <> id) as is_part
     from pg_depend where (classid, objid, objsubid) = (class, id, sub)) as edges
-  where not is_part and type <> 'default acl' and schema is distinct from 'pg_toast' order by 1, 2`
+  where not is_part and type <> 'default acl' and schema is distinct from 'pg_toast'
+  union all select 'column', format('%I.%s', $1::text, name), 'column ' || name, 'true', ${IS_NEW_SQL}::text
+  from pg_attribute, lateral (select format('%I.%I', relname, attname) from pg_class where oid = attrelid
+    and relnamespace = to_regnamespace(quote_ident($1)) and relkind in ('r', 'p')) as named (name)
+  where attnum > 0 and attislocal and not attisdropped order by 1, 2`
 
-/** The statements that give the objects of schema $2 the privileges of their namesakes in schema $1. */
-const GRANTS_SQL = `with object (namespace, kind, name, columns, acl) as (
+/** The statements that give the objects of schema $2, once it is named $3, the privileges of their namesakes in $1. */
+const GRANTS_SQL = `with object (namespace, kind, name, columns, acl) as not materialized (
     select oid, 'schema', '', '', nspacl from pg_namespace
     union all select relnamespace, 'table', format('.%I', relname), '', relacl from pg_class
     union all select relnamespace, 'table', format('.%I', relname), format('(%I)', attname), attacl
       from pg_attribute join pg_class on oid = attrelid where not attisdropped
     union all select pronamespace, 'routine', format('.%I(%s)', proname, oidvectortypes(proargtypes)), '', proacl
-      from pg_proc)
-  select format('grant %s %s on %s %I%s to %s %s', privilege_type, columns, kind, $2::text, name,
+      from pg_proc),
+  kept as (select kind, name, columns, old.acl from object as old join object as new using (kind, name, columns)
+    where old.namespace = to_regnamespace(quote_ident($1)) and new.namespace = to_regnamespace(quote_ident($2)))
+  select format('grant %s %s on %s %I%s to %s %s', privilege_type, columns, kind, $3::text, name,
     case grantee when 0 then 'public' else grantee::regrole::text end,
     case when is_grantable then 'with grant option' end) as statement
-  from object as old join object as new using (kind, name, columns), aclexplode(old.acl)
-  where old.namespace = to_regnamespace(quote_ident($1)) and new.namespace = to_regnamespace(quote_ident($2))
-  union all select format('alter table %s enable row level security', new.oid::regclass)
+  from kept, aclexplode(acl) where kind <> 'routine' or grantee <> 0
+  union all select format('revoke execute on routine %I%s from public', $3::text, name) from kept
+  where kind = 'routine' and acl is not null and 0 not in (select grantee from aclexplode(acl))
+  union all select format('alter table %I.%I enable row level security', $3::text, relname)
   from pg_class as old join pg_class as new using (relname) where old.relrowsecurity
     and old.relnamespace = to_regnamespace(quote_ident($1)) and new.relnamespace = to_regnamespace(quote_ident($2))`
 
@@ -65,16 +83,35 @@ export async function dependentsOf(sql: SqlTransaction, schema: string): Promise
 export const listOf = (objects: readonly Dependent[]): string =>
   objects.map(({ type, identity }) => `${type} ${identity}`).join(', ')
 
-/** Renames `live` to `retired` and `next` to `live`. Privileges and the views in other schemas follow the name. */
+/** What a version has made itself, as opposed to the application. It is unknown for a version of an earlier release. */
+export interface Created {
+  /** The keys of the database objects that `create` and `handle` have created. */
+  readonly objects?: readonly string[] | undefined
+  /** The privileges that `create` has set, from `grantsOf`. The next version decides about them itself. */
+  readonly grants?: readonly string[] | undefined
+}
+
+export async function grantsOf(
+  sql: SqlTransaction,
+  { from, to, live }: Readonly<Record<'from' | 'to' | 'live', string>>,
+): Promise<string[]> {
+  return (await sql.query(GRANTS_SQL, [from, to, live])).rows.map(({ statement }) => String(statement))
+}
+
+/** Renames `live` to `retired` and `next` to `live`. The application's privileges and views follow the name. */
 export async function switchSchemas(
   sql: SqlTransaction,
   { live, retired, next }: Readonly<Record<'live' | 'retired' | 'next', string>>,
+  { objects = [], grants = [] }: Created,
 ): Promise<void> {
-  const statements = [...(await sql.query(GRANTS_SQL, [live, next])).rows]
-  statements.push({ statement: `alter schema "${live}" rename to "${retired}"` })
-  statements.push({ statement: `alter schema "${next}" rename to "${live}"` })
-  for (const { type, identity, isInside } of await dependentsOf(sql, live))
-    if (type === 'view' && isInside === 'false')
+  const statements: Record<string, unknown>[] = [
+    { statement: `alter schema "${live}" rename to "${retired}"` },
+    { statement: `alter schema "${next}" rename to "${live}"` },
+  ]
+  for (const statement of await grantsOf(sql, { from: live, to: next, live }))
+    if (!grants.includes(statement)) statements.push({ statement })
+  for (const { type, identity, key, isInside } of await dependentsOf(sql, live))
+    if (type === 'view' && isInside === 'false' && !objects.includes(key))
       statements.push(...(await sql.query(VIEW_SQL, [identity])).rows)
   await execute(sql, statements, 'change or drop that object, so that the new version can go live')
 }
@@ -87,18 +124,28 @@ export async function shareExtensions(sql: SqlTransaction, schema: string): Prom
   await execute(sql, rows, 'install the extension in the schema public, where every version can use it')
 }
 
-/** Runs `create`, and throws if it dropped an object: in an empty schema, a name resolves to the application's. */
-export async function refuseDrops(sql: SqlTransaction, create: () => unknown): Promise<void> {
+/**
+ * Runs `create`. In an empty schema, `drop table if exists` resolves to the application's table. If anything was dropped,
+ * `create` therefore runs again with only its own schema on the search path, where it drops only what it qualifies.
+ */
+export async function createSafely(sql: SqlTransaction, create: () => unknown): Promise<void> {
   const names = async (): Promise<unknown[]> =>
     (await sql.query(ON_SEARCH_PATH_SQL, [])).rows.map(({ name }) => name)
   const dropped = new Set(await names())
+  await sql.query('savepoint dure_create', [])
   await create()
   for (const name of await names()) dropped.delete(name)
   if (dropped.size === 0) return
-  refuseArgument(
-    `create was rolled back, because it would drop ${[...dropped].join(', ')}`,
-    'remove the drop statement; each version starts with an empty schema',
-  )
+  await sql.query('rollback to savepoint dure_create', [])
+  const [before] = (await sql.query(`select current_setting('search_path') as path`, [])).rows
+  await sql.query(`select set_config('search_path', quote_ident(current_schema()), true)`, [])
+  try {
+    await create()
+  } catch (cause) {
+    const message = `create was rolled back, because it would drop ${[...dropped].join(', ')}: remove the drop statement; each version starts with an empty schema`
+    throw new DureError('invalid', message, { cause })
+  }
+  await sql.query(`select set_config('search_path', $1, true)`, [before!.path])
 }
 
 async function execute(

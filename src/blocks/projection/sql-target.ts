@@ -15,10 +15,12 @@ import {
 } from './checkpoint-rows.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import {
+  type Created,
+  createSafely,
   type Dependent,
   dependentsOf,
+  grantsOf,
   listOf,
-  refuseDrops,
   shareExtensions,
   switchSchemas,
 } from './sql-schema.ts'
@@ -40,10 +42,8 @@ export type Create = (sql: SqlTransaction) => unknown
  * Stored as JSON in a second row, named `<projection>/metadata`, because only the table's owner could add a column.
  * Earlier releases do not write it.
  */
-interface Metadata extends Partial<StoredCheckpoint> {
+interface Metadata extends Partial<StoredCheckpoint>, Created {
   readonly storeId?: string | undefined
-  /** The keys of the database objects that `create` and `handle` have created. */
-  readonly objects?: readonly string[] | undefined
 }
 
 interface SqlTargetOptions {
@@ -125,17 +125,20 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       if (row === undefined || row.position !== (after.token ?? '')) return false
       const schema = this.#schemaOf(version, row.is_live === 'true')
       await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
-      if (after.token === undefined) await refuseDrops(sql, () => this.#create(sql))
+      if (after.token === undefined) await createSafely(sql, () => this.#create(sql))
       await handle(sql)
-      const leave = `select set_config('search_path', $1, true), pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) as created`
+      const leave = `select set_config('search_path', $1, true),
+        pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
       const hasCreated = Number((await sql.query(leave, [row.path])).rows[0]!.created) > 0
-      let { objects } = after as Metadata
-      if (after.token === undefined) objects = (await dependentsOf(sql, schema)).map(({ key }) => key)
-      else if (objects !== undefined && hasCreated) {
+      let { objects, grants } = after as Metadata
+      if (after.token === undefined) {
+        objects = (await dependentsOf(sql, schema)).map(({ key }) => key)
+        grants = await grantsOf(sql, { from: schema, to: schema, live: this.#schemaOf(version, true) })
+      } else if (objects !== undefined && hasCreated) {
         const created = (await dependentsOf(sql, schema)).filter(({ isNew }) => isNew === 'true')
         objects = [...new Set([...objects, ...created.map(({ key }) => key)])]
       }
-      const metadata: Metadata = { ...next, storeId: this.#storeId, objects }
+      const metadata: Metadata = { ...next, storeId: this.#storeId, objects, grants }
       await sql.query(
         `insert into ${TABLE} values ($1, $2, $3, false), ($1 || '/metadata', $2, $4, false)
           on conflict (name, version) do update set position = excluded.position`,
@@ -158,16 +161,16 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       if (before === undefined) await sql.query(`alter schema "${next}" rename to "${live}"`, [])
       else {
         const previous = Number(before.version)
-        await switchSchemas(sql, { live, next, retired: this.#schemaOf(previous, false) })
-        const { objects } = await this.#read(sql, previous)
+        const created = await this.#read(sql, previous)
+        await switchSchemas(sql, { live, next, retired: this.#schemaOf(previous, false) }, created)
         // Without a record of what the previous version created, the objects in its schema only prevent its removal.
         const blocking = (await this.#foreignObjects(sql, previous)).filter(
-          ({ type, isInside }) => objects !== undefined || isInside === 'false' || type === 'policy',
+          ({ type, isInside }) => created.objects !== undefined || isInside === 'false' || type === 'policy',
         )
         if (blocking.length > 0)
           refuseArgument(
             `version ${version} cannot go live, because these objects depend on version ${previous}: ${blocking.map(({ key }) => key).join(', ')}`,
-            `drop them, move them out of the schema ${live}, or create the same index, trigger or policy in ${next}`,
+            `drop them, move them out of the schema ${live}, or create the same column, index, trigger or policy in ${next}`,
           )
       }
       await sql.query(`update ${TABLE} set is_live = (version = $2) where name = $1`, [this.#name, version])
@@ -212,7 +215,10 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     const known = new Set(objects)
     for (const { key, type, isInside } of await dependentsOf(sql, this.#schemaOf(version, true)))
       if (isInside === 'true' && (type !== 'table' || objects === undefined)) known.add(key)
-    return (await dependentsOf(sql, this.#schemaOf(version, false))).filter(({ key }) => !known.has(key))
+    // Without a record, a column that the live version lacks is most likely one that `create` no longer defines.
+    return (await dependentsOf(sql, this.#schemaOf(version, false))).filter(
+      ({ key, type }) => !known.has(key) && (type !== 'column' || objects !== undefined),
+    )
   }
 
   async #read(sql: SqlTransaction, version: number): Promise<Checkpoint & Metadata> {

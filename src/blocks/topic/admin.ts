@@ -3,10 +3,11 @@ import type { EventLog, EventPlace } from '../../ports/event-log/event-log.ts'
 import { checkEventSize } from '../../ports/event-log/limits.ts'
 import { after, later, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
 import type { PublishedEvent } from './event.ts'
-import { hasStreams, refusePublishing } from './event-store-topic.ts'
+import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
@@ -132,12 +133,13 @@ export async function readDeadEvent(
   return value && deadEventOf(store, rows, { key, value, version })
 }
 
-/** Throws `invalid` if publishing to the topic would add to the events of an event store. */
-export async function checkNoEventStore(
-  store: KeyValueStore,
+/** Warns if publishing to the topic adds to the events of an event store. */
+export async function warnIfEventStore(
+  context: BlockContext,
   log: EventLog,
   topic: string,
   call: CallOptions,
 ): Promise<void> {
-  if (log instanceof StoredEventLog && (await hasStreams(store, topic, call))) refusePublishing(topic)
+  if (log instanceof StoredEventLog && (await hasStreams(context.store, topic, call)))
+    warnOfPublishing(context, topic)
 }

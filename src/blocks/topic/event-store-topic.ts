@@ -1,9 +1,10 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
+import { logOf } from '../core/monitor.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -35,15 +36,17 @@ export async function hasStreams(
   return false
 }
 
-/** Throws `invalid` if this client has declared an event store that uses the topic. */
-export function checkNotReserved({ store, log }: TopicContext, topic: string): void {
-  if (log instanceof StoredEventLog && reserved.get(store)?.has(topic)) refusePublishing(topic)
+/** Warns of a publish if this client has declared an event store that uses the topic. */
+export function warnIfReserved(context: TopicContext, topic: string): void {
+  const { store, log } = context
+  if (log instanceof StoredEventLog && reserved.get(store)?.has(topic)) warnOfPublishing(context, topic)
 }
 
-export function refusePublishing(topic: string): never {
-  return refuseArgument(
-    `cannot publish to the topic ${topic}, which holds the events of the event store ${topic}`,
-    'append with decide, or use a topic with another name',
+export function warnOfPublishing(context: BlockContext, topic: string): void {
+  const where = `topic ${topic}`
+  logOf(context).warnOnce(
+    { event: 'event-without-stream', where },
+    `${where}: a published event reaches the subscribers and projections of the event store ${topic}, but none of its streams: append with decide, or use a topic with another name`,
   )
 }
 
@@ -52,7 +55,7 @@ export async function withVersionOf(original: Uint8Array, corrected: Uint8Array)
   const parse = (bytes: Uint8Array): Record<string, unknown> | null => JSON.parse(text(bytes))
   const before = await readDeadLetterData(original, parse)
   const after = parse(corrected)
-  if (before?.[VERSION] === undefined || before.type === undefined || before.type !== after?.type)
+  if (typeof before?.[VERSION] !== 'number' || before.type === undefined || before.type !== after?.type)
     return corrected
   return utf8(JSON.stringify({ [VERSION]: before[VERSION], ...after }))
 }

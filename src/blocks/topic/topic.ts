@@ -28,7 +28,7 @@ import { isDureTx } from '../transaction/open-transaction.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
-import { checkNotReserved } from './event-store-topic.ts'
+import { warnIfReserved } from './event-store-topic.ts'
 import { createGroup } from './group/create-group.ts'
 import { type DeadEvent, deadLetters, type EventCodec } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
@@ -388,7 +388,7 @@ export class Topic<Data> {
   }
 
   async #createEvent(data: Data): Promise<NewEvent> {
-    checkNotReserved(this.#context, this.name)
+    warnIfReserved(this.#context, this.name)
     this.#checkRetention()
     const { schema } = this.#codec
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)

@@ -47,10 +47,11 @@ export async function handledByAll(
   store: KeyValueStore,
   topic: string,
   end: LogPosition,
+  start?: LogPosition,
 ): Promise<LogPosition> {
   const before = await handledByAllGroups(store, topic, end)
   try {
-    return await appliedByAllProjections(store, topic, before)
+    return await appliedByAllProjections(store, topic, { start, end: before })
   } catch (error) {
     // The roles that read a topic's groups also read checkpoints, except on nodes of an earlier release.
     if (!hasCode(error, 'forbidden')) throw error
@@ -63,7 +64,8 @@ export async function trimTopic(
   { store, log, runtime }: TrimContext,
   topic: string,
   options: TrimOptions,
-  handledBefore = (end: LogPosition): Promise<LogPosition> => handledByAll(store, topic, end),
+  handledBefore = (end: LogPosition, start: LogPosition): Promise<LogPosition> =>
+    handledByAll(store, topic, end, start),
 ): Promise<number> {
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
@@ -73,7 +75,7 @@ export async function trimTopic(
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
   const limit = upTo === undefined ? undefined : positionFromText(upTo)
   const { start, end } = await log.extent(topic)
-  let before = await handledBefore(limit === undefined ? end : earlier(end, limit))
+  let before = await handledBefore(limit === undefined ? end : earlier(end, limit), start)
   if (countBetween(start, before) === 0) return 0
   if (olderThanMs !== undefined) before = await firstSince(runtime.clock.wallMs() - olderThanMs)
   await log.trim(topic, before)

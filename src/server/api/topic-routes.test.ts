@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
 import { StreamRows } from '../../blocks/event-store/stream-rows.ts'
 import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
 import { testDure } from '../../entries/testing.ts'
@@ -73,9 +74,10 @@ test.for([
   expect((await call(`GET ${ORDERS}`)).body).toMatchObject({ events: 0, is_external: true })
 })
 
-test("publishing to the topic of another process's event store is refused", async () => {
-  await using dure = await testDure()
+test("publishing to the topic of another process's event store is reported", async () => {
+  const logger = recordingLogger()
+  await using dure = await testDure({ logger })
   await dure.store.put(new StreamRows('orders', 'o-1').head, utf8('{"length":1,"snapshotAt":0}'))
   const { body } = await callApi(dure)(`POST ${ORDERS}/events`, { data: 1 })
-  expect(body).toMatchObject({ code: 'invalid', message: expect.stringContaining('append with decide') })
+  expect([body, logger.events()]).toEqual([{ cursor: '1' }, ['event-without-stream']])
 })

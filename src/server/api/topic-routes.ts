@@ -3,10 +3,10 @@ import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import {
-  checkNoEventStore,
   readDeadEvent,
   readDeadEventPage,
   readEventPage,
+  warnIfEventStore,
 } from '../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
@@ -125,7 +125,7 @@ async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions)
 /** Throws unless this server may publish to the topic. Only the store knows whether it belongs to an event store. */
 export async function checkPublishable(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   await refuseExternalTopic(dure, topic, call)
-  await checkNoEventStore(dure.store, dure[internal].log, topic, call)
+  await warnIfEventStore(dure[internal].context, dure[internal].log, topic, call)
 }
 
 /**

@@ -13,7 +13,7 @@ export const topics: Feature<Setup, Operation> = {
   setup,
   operation,
   permanentRows:
-    /^\+group\/events\/[^/]+\/(members\/(member|owner)|progress\/position)\b|^\+published\/events =|^\+topic\/.* = \[\]$/,
+    /^\+group\/events\/[^/]+\/(members\/(member|owner|used)|progress\/position)\b|^\+published\/events =|^\+topic\/.* = \[\]$/,
   create: (world, drawn) => new TopicsApplication(world, drawn),
 }
 

@@ -14,8 +14,11 @@ import type { AttemptCounts, BackoffMs } from '../../core/failure-policy.ts'
 import { FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
+import { logMalformed } from '../../core/rows/parse-row.ts'
+import { awaitTurn } from '../../queue/claim/suspects.ts'
 import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
+import { hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
@@ -142,6 +145,37 @@ export class Delivery<Data> {
     } catch (error) {
       return this.#unreadable(error)
     }
+    // The handlers of remote consumers run in other processes, whose crashes expire their deliveries.
+    const isGuarded = this.#context.remote === undefined && slot.crashGuard.covers(this.#entry.event)
+    return isGuarded ? this.#handleGuarded(data) : this.#handle(data)
+  }
+
+  /** Records the attempt while it runs, and dead-letters an event whose attempts keep ending with their process. */
+  async #handleGuarded(data: Data): Promise<number | undefined> {
+    const { store, runtime } = this.#context
+    const { rows, attempts } = this.#options
+    const key = rows.running(this.#entry.event)
+    const update = <Result>(operation: () => Promise<Result>): Promise<Result | undefined> =>
+      this.#retryOrLoseSlot('record an attempt', operation)
+    const crashes = await update(() => readCrashes(store, key, logMalformed(this.#context, rows.where)))
+    if (crashes === undefined) return undefined
+    try {
+      if (hasCrashedTooOften(crashes, attempts)) {
+        this.#counts = { counted: crashes }
+        const message = `the process crashed or lost its lease during ${crashes} consecutive attempts: fix the handler, and replay the event`
+        return await this.#deadLetter(new DureError('lease-lost', message))
+      }
+      const { handlerSignal } = this.#slot
+      using _turn = crashes > 0 ? await awaitTurn(runtime, { losses: crashes + 1 }, handlerSignal) : undefined
+      await update(() => writeCrashes(store, key, crashes + 1))
+      return await this.#handle(data)
+    } finally {
+      await update(() => store.delete(key).then(() => true))
+    }
+  }
+
+  async #handle(data: Data): Promise<number | undefined> {
+    const slot = this.#slot
     if (slot.handlerSignal.aborted) return this.#repeatUncounted()
     const run = new HandlerRun(this.#context, this.#options.rows.where, slot.handlerSignal)
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }

@@ -104,6 +104,19 @@ export class GroupRows {
     return prefixRange(this.#key('progress', ''))
   }
 
+  /**
+   * The key of a row that is written and deleted with the slot's owner row, but has no lease. If it exists for a slot
+   * without an owner, that owner has crashed.
+   */
+  inUse(slot: number): Uint8Array {
+    return this.#key('members', 'used', twoDigits(slot))
+  }
+
+  /** The key of the row that exists while an attempt after a crash is running; see `crash-guard.ts`. */
+  running(event: EventPlace): Uint8Array {
+    return this.#key('progress', 'running', ...offsetParts(event))
+  }
+
   /** The key of the row in which a member passes the attempt counts of failing events to the slot's next owner. */
   failures(slot: number): Uint8Array {
     return this.#key('failures', twoDigits(slot))

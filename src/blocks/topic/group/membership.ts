@@ -44,6 +44,8 @@ const RELEASE_TIMEOUT_MS = 10_000
  */
 export interface OwnedSlot {
   readonly slot: number
+  /** Whether the previous owner ended without releasing the slot. */
+  readonly isAfterCrash: boolean
   owner: Comparison
   /**
    * The write that gives the slot's owner row a new version. It fences off in-flight commits, which are conditional on
@@ -219,6 +221,7 @@ export class Membership {
     const cursor = await store.cursor()
     const members: string[] = []
     const owners = new Map<number, string>()
+    const inUse = new Set<number>()
     const replays: StoredRow[] = []
     const orphaned: Comparison[] = []
     for await (const row of store.range(this.#rows.membership)) {
@@ -229,6 +232,7 @@ export class Membership {
         owners.set(slot, text(row.value))
         if (text(row.value) === this.#id && !this.#owned.has(slot)) orphaned.push(row)
       } else if (kind === 'again') replays.push(row)
+      else if (kind === 'used') inUse.add(Number(name))
     }
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // Delete ownership rows that name this member although it does not hold their slots. They remain from a commit that
@@ -242,7 +246,7 @@ export class Membership {
     this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
     const free = assignedSlots.filter((slot) => !owners.has(slot))
     if (free.length > 0) {
-      await this.#acquire(free, session)
+      await this.#acquire(free, inUse, session)
       // Queue the replays of the new slots before the reader delivers later events of their keys.
       const inherited = replays.filter(({ key }) => free.includes(Number(partsOf(key)[2])))
       if (inherited.length > 0) this.#events.replay(inherited)
@@ -267,19 +271,23 @@ export class Membership {
     if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
   }
 
-  async #acquire(slots: readonly number[], session: Session): Promise<void> {
+  async #acquire(slots: readonly number[], inUse: ReadonlySet<number>, session: Session): Promise<void> {
     const { lease, fencingRow } = session
     const keys = slots.map((slot) => this.#rows.owner(slot))
     const value = utf8(this.#id)
     const renewals = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
     const result = await this.#claim(session, {
       comparisons: [fencingRow, ...keys.map((key) => ({ key, version: absent }))],
-      operations: renewals,
+      operations: [
+        ...renewals,
+        ...slots.map((slot) => ({ kind: 'put', key: this.#rows.inUse(slot), value }) as const),
+      ],
     })
     if (!result.committed) return this.#session.recoverFromMismatch(session, result.found[0])
     const owned = slots.map((slot, i) => {
       const each: OwnedSlot = {
         slot,
+        isAfterCrash: inUse.has(slot),
         lease,
         renewal: renewals[i]!,
         owner: { key: keys[i]!, version: result.version },
@@ -350,7 +358,10 @@ export class Membership {
   #deleteOwners(owners: readonly Comparison[]): Promise<CommitResult> {
     return this.#context.store.commit({
       comparisons: owners,
-      operations: owners.map(({ key }) => ({ kind: 'delete', key })),
+      operations: owners.flatMap(({ key }): Operation[] => [
+        { kind: 'delete', key },
+        { kind: 'delete', key: this.#rows.inUse(Number(partsOf(key)[2])) },
+      ]),
     })
   }
 }

@@ -4,6 +4,7 @@ import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import type { Checkpoint } from './checkpoint.ts'
+import { CrashGuard } from './crash-guard.ts'
 import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
 import type { FailedEvents } from './failed-events.ts'
@@ -36,6 +37,7 @@ export class Slot {
   readonly failures: FailedEvents
   readonly doneRows: DoneRows
   readonly drain: Drain
+  readonly crashGuard: CrashGuard
   /**
    * The queues of unfinished events, by event key. Every event that has been read is either done or belongs to a queue.
    */
@@ -69,6 +71,7 @@ export class Slot {
     this.failures = failures
     this.doneRows = doneRows
     this.drain = new Drain(runtime)
+    this.crashGuard = new CrashGuard(owned.isAfterCrash, runtime.clock.wallMs())
     this.row = row
     this.stored = position
     this.checkpointed = checkpoint?.next

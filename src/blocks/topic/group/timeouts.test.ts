@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { collect } from '../../../proof/workloads/testing/collect.ts'
@@ -171,20 +172,22 @@ test('the timeout of close ends the grace period', () =>
   }))
 
 test('an event that crashes its consumers makes no dead letters of its neighbours', () =>
-  inVirtualTime(async ({ start, sleep }) => {
+  inVirtualTime(async ({ start, sleep, runtime }) => {
     const topic = start().dure.topic<string>('t')
     for (const data of ['a', 'crashes', 'b']) await topic.publish(data)
     const options = { concurrency: 3, attempts: 1 }
     let crashes = 0
     for (let count = 0; count < 3; count++) {
-      const { dure, kill } = start()
+      const { store, kill } = start()
+      // Suspects take turns within one runtime, and one that hangs keeps its turn for a minute.
+      const dure = new Dure(store, { ...runtime })
       const crash = async ({ data }: Event<unknown>) => {
         await sleep(100)
         if (data === 'crashes' && ++crashes) kill()
         await never()
       }
       await dure.topic('t').subscribe('g', crash, options)
-      await sleep(20_000)
+      await sleep(150_000)
     }
     const handled: string[] = []
     await topic.subscribe('g', ({ data }) => handled.push(data), options)

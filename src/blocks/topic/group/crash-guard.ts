@@ -1,0 +1,55 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { LogEvent } from '../../../ports/event-log/event-log.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { type OnMalformed, parseRow } from '../../core/rows/parse-row.ts'
+
+// Recording every attempt would cost two commits per event. Attempts are therefore recorded only after a slot's previous
+// owner has ended without releasing it. An event that crashes its process is then recorded from its second crash on.
+
+/**
+ * The number of attempts in a slot that are recorded after a crash. A checkpoint is written after that many events, so
+ * a culprit beyond them is closer after its next crash.
+ */
+const GUARDED_ATTEMPTS = 500
+/** An event may run beside the culprit until both have a record, and therefore take turns. */
+const CRASHES_MIN = 3
+/** A record outlives its event if the process crashes after a confirmation. */
+const RECORD_TTL_MS = 24 * 60 * 60_000
+
+/** Decides which attempts of a slot (virtual partition) are recorded, so that a crash counts against their events. */
+export class CrashGuard {
+  readonly #sinceMs: number
+  #attemptsLeft: number
+
+  constructor(isAfterCrash: boolean, nowMs: number) {
+    this.#sinceMs = nowMs
+    this.#attemptsLeft = isAfterCrash ? GUARDED_ATTEMPTS : 0
+  }
+
+  /** Whether to record the attempt that is about to start. An event that was published after the crash did not cause it. */
+  covers({ timeMs }: LogEvent): boolean {
+    return this.#attemptsLeft > 0 && timeMs <= this.#sinceMs && this.#attemptsLeft-- > 0
+  }
+}
+
+/** Whether an event with this many recorded crashes is dead-lettered. */
+export const hasCrashedTooOften = (crashes: number, attempts: number): boolean =>
+  crashes >= Math.max(attempts, CRASHES_MIN)
+
+export const writeCrashes = (store: KeyValueStore, key: Uint8Array, crashes: number): Promise<unknown> =>
+  store.put(key, utf8(String(crashes)), { ttlMs: RECORD_TTL_MS })
+
+/** Returns the number of consecutive recorded attempts of an event that have not ended. */
+export async function readCrashes(
+  store: KeyValueStore,
+  key: Uint8Array,
+  onMalformed: OnMalformed,
+): Promise<number> {
+  const { value } = await store.get(key)
+  try {
+    return value === undefined ? 0 : parseRow<number>(key, value, Number.isSafeInteger)
+  } catch (error) {
+    onMalformed(error)
+    return 0
+  }
+}
