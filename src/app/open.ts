@@ -1,3 +1,4 @@
+import { Log } from '../blocks/core/log.ts'
 import { userOfToken } from '../foundation/caller.ts'
 import { checkNames, type Names } from '../foundation/check-names.ts'
 import { described } from '../foundation/described.ts'
@@ -111,7 +112,7 @@ async function openStore({
   token,
   logger,
 }: AnyOptions): Promise<KeyValueStore> {
-  if (engine !== undefined) return engine.open()
+  if (engine !== undefined) return engine.open({ log: new Log(logger) })
   if (connect !== undefined) {
     const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
     const source = tls !== undefined && { tls: { current: () => tls } }

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -5,7 +6,15 @@ import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { OwnedProcess } from '../../src/proof/clusters/processes/owned-process.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { asNobody, chownToNobody } from '../../src/runtime/node/programs/as-nobody.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 import { ask } from './ask.ts'
+
+export const hasPooler = hasPrerequisite({
+  name: 'PgBouncer',
+  isPresent: spawnSync('pgbouncer', ['--version']).status === 0,
+  remedy: 'apt-get install pgbouncer',
+  requiredBy: 'DURE_POOLER',
+})
 
 /** Starts a PgBouncer in front of a server, and returns its URL. */
 export async function startPooler(

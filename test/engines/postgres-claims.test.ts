@@ -106,12 +106,12 @@ describe.runIf(requirePostgres())('claims and batched statements on PostgreSQL',
     door.answerAgain()
     expect(claimedValues(await claiming)).toEqual(['first'])
     expect(await values('lost/job')).toEqual(['second'])
-    expect(await sql("select from dure.client where results::text like '%moved%'")).toEqual([])
+    expect(await sql("select from dure.last_batch where results::text like '%moved%'")).toEqual([])
   })
 
   test('a claim that moves nothing writes nothing', async () => {
     const written = () =>
-      sql('select xmin::text from dure.client union all select xmin::text from dure.state order by 1')
+      sql('select xmin::text from dure.last_batch union all select xmin::text from dure.state order by 1')
     const before = await written()
     expect(claimedValues(await store.claim!(claimOf('empty', 5)))).toEqual([])
     expect(await written()).toEqual(before)

@@ -1,29 +1,21 @@
 import { AsyncResource } from 'node:async_hooks'
-import { spawnSync } from 'node:child_process'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
+import { grantsSql } from '../../src/engines/postgres/schema/grants.ts'
 import { REMOVED_ROWS_MAX } from '../../src/engines/postgres/schema/housekeeping.ts'
-import { grantsSql } from '../../src/engines/postgres/schema/migration.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import type { KeyRange, KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { openRelease } from '../promises/release/release.ts'
-import { hasPrerequisite } from '../suites/prerequisite.ts'
 import { ask } from './ask.ts'
-import { startPooler } from './pooler.ts'
+import { hasPooler, startPooler } from './pooler.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 import { TcpDoor } from './tcp-door.ts'
 
 const VALUE = utf8('1')
-const hasPooler = hasPrerequisite({
-  name: 'PgBouncer',
-  isPresent: spawnSync('pgbouncer', ['--version']).status === 0,
-  remedy: 'apt-get install pgbouncer',
-  requiredBy: 'DURE_POOLER',
-})
 
 const until = (check: () => unknown) => vi.waitFor(check, { timeout: 30_000, interval: 20 })
 
@@ -231,13 +223,30 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await until(() => expect(done).toEqual(['job']))
   })
 
+  test('a client without a worker, watch or lease sends nothing, and still reads no expired row', async () => {
+    const dure = cleanup.use(new Dure(await open()))
+    const keys = dure.keyspace<number>('k')
+    await dure.queue('mails').add(1)
+    await (await dure.lease({ ttlMs: 60_000 })).release()
+    await keys.put('a', 1, { ttlMs: 100 })
+    await until(async () => expect(await count('dure.expirer')).toBe(0))
+    await keys.put('b', 1, { ttlMs: 1_000 })
+    await pause(700)
+    statements.length = 0
+    // Longer than the slowest poll.
+    await pause(5_500)
+    expect(statements).toEqual([])
+    expect((await keys.get('b')).exists).toBe(false)
+  })
+
   test('two of many clients poll for expiry, and the standby takes over when the expirer dies', async () => {
     const door = cleanup.use(await TcpDoor.before(new URL(server.url).host))
     const expirer = await postgres({ url: server.url.replace(/127.*(?=\/)/, door.endpoint), schema }).open()
     cleanup.defer(() => expirer.close({ timeoutMs: 0 }))
+    await expirer.lease({ ttlMs: 60_000 })
     await until(async () => expect(await count('dure.expirer')).toBe(1))
     const others = await Promise.all(Array.from({ length: 8 }, () => open()))
-    await Promise.all(others.map((store) => store.cursor()))
+    await Promise.all(others.map((store) => store.lease({ ttlMs: 60_000 })))
     const [before, startMs] = [sent(/poll_expiry\(\$/), performance.now()]
     await pause(1_500)
     const seconds = (performance.now() - startMs) / 1_000
@@ -306,9 +315,9 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const rows = `generate_series(1, ${2 * REMOVED_ROWS_MAX + 100}) as i`
     await sql(`insert into dure.change select 1, 1 + i, 'k', null from ${rows};
       insert into dure.answer select i, '', true, '{}', now() from ${rows};
-      insert into dure.client select gen_random_uuid(), 1, '{}', now() - interval '2 days' from ${rows};
+      insert into dure.last_batch select gen_random_uuid(), 1, '{}', now() - interval '2 days' from ${rows};
       update dure.moment set commit = 1, at = now() - interval '11 minutes'`)
-    const old = ['dure.change where commit = 1', 'dure.answer', 'dure.client where batch = 1']
+    const old = ['dure.change where commit = 1', 'dure.answer', 'dure.last_batch where batch = 1']
     await store.put(utf8('a'), VALUE)
     for (const table of old) expect(await count(table), table).toBeGreaterThan(REMOVED_ROWS_MAX)
     await expect(store.watch(prefixRange(utf8('a')), { from }).ready).rejects.toMatchObject({
@@ -320,7 +329,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
   })
 
   test('a backlog of expired entries is removed in several commits', async () => {
-    await (await open()).cursor()
+    await (await open()).lease({ ttlMs: 60_000 })
     await sql(`insert into dure.entry
       select int4send(i), '', 1, now() - interval '1 hour' from generate_series(1, ${2 * REMOVED_ROWS_MAX + 1}) as i`)
     await until(async () => expect(await count('dure.entry')).toBe(0))

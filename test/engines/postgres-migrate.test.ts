@@ -23,9 +23,9 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     return client
   }
 
-  /** A process of df238f8, which creates the schema in its revision. */
-  async function openOld(schema: string): Promise<Dure> {
-    const release = openRelease('df238f8')
+  /** A process of an earlier release, which creates the schema in its revision. */
+  async function openOld(schema: string, commit: 'df238f8' | '3f3a729' = 'df238f8'): Promise<Dure> {
+    const release = openRelease(commit)
     const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
     const dure = await (await release.load()).open({ engine })
     await dure.cursor(PATIENT)
@@ -66,6 +66,18 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     },
   )
 
+  test('a role with grants on single tables of 3f3a729 keeps working after the upgrade', async () => {
+    await (await openOld('granted', '3f3a729')).close()
+    await (await connect()).query(`create role granted login; grant usage on schema granted to granted;
+      grant select, insert, update, delete on all tables in schema granted to granted;
+      grant usage, update on all sequences in schema granted to granted`)
+    await migrate('--engine', server.url, '--schema', 'granted')
+    await using dure = await open({
+      engine: postgres({ url: server.url.replace('app@', 'granted@'), schema: 'granted' }),
+    })
+    expect((await dure.keyspace('keys').put('a', 1)).version).toBeLessThan(100)
+  })
+
   test('a write by df238f8 to a keyspace with indexes is marked', async () => {
     await using old = await openOld('tracked')
     await using store = await postgres({ url: server.url, schema: 'tracked' }).open()
@@ -88,61 +100,83 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
   })
 
-  test('the schema of df238f8 is upgraded under load, without a failed call or a deadlock', async () => {
-    const schema = 'loaded'
-    await using old = await openOld(schema)
-    await using otherOld = await openOld(schema)
-    const handled: string[] = []
-    await using _worker = await old.queue<string>('jobs').work(({ data }) => void handled.push(data))
-    const added: string[] = []
-    let isStopped = false
-    async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
-      const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
-      for (let i = 0; !isStopped; i++) {
-        await tx?.query('begin')
-        await dure.transact(
-          async (step) => {
-            expect((await step.get(keys, name)).value ?? 0).toBe(i)
-            step.put(keys, name, i + 1)
-            step.add(jobs, `${name} ${i}`)
-          },
-          { ...PATIENT, ...(tx && { tx }) },
-        )
-        await tx?.query('commit')
-        added.push(`${name} ${i}`)
-        if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
+  test.for(['df238f8', '3f3a729'] as const)(
+    'the schema of %s is upgraded under load, without a failed call or a deadlock',
+    async (commit) => {
+      const schema = `loaded_${commit}`
+      await using old = await openOld(schema, commit)
+      await using otherOld = await openOld(schema, commit)
+      const handled: string[] = []
+      const confirming = await connect()
+      await using _worker = await old.queue<string>('jobs').work(
+        async (job) => {
+          await confirming.query('begin')
+          await old.transact((step) => step.confirm(job), { ...PATIENT, tx: confirming })
+          await confirming.query('commit')
+          handled.push(job.data)
+        },
+        { concurrency: 1 },
+      )
+      const added: string[] = []
+      let isStopped = false
+      async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
+        const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
+        for (let i = 0; !isStopped; i++) {
+          await tx?.query('begin')
+          await dure.transact(
+            async (step) => {
+              expect((await step.get(keys, name)).value ?? 0).toBe(i)
+              step.put(keys, name, i + 1)
+              step.add(jobs, `${name} ${i}`)
+            },
+            { ...PATIENT, ...(tx && { tx }) },
+          )
+          await tx?.query('commit')
+          added.push(`${name} ${i}`)
+          if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
+        }
       }
-    }
-    const progress = (count: number) => {
-      const target = added.length + count
-      return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
-    }
-    const [first, second] = [await connect(), await connect()]
-    const loads = Promise.all([
-      load(old, 'a'),
-      load(otherOld, 'b'),
-      load(old, 'c', first),
-      load(otherOld, 'd', second),
-    ])
-    const upgrade = async () => {
-      await progress(40)
-      await using one = await open({ engine: postgres({ url: server.url, schema }) })
-      await using two = await open({ engine: postgres({ url: server.url, schema }) })
-      await Promise.all([
-        load(one, 'e'),
-        load(two, 'f'),
-        (async () => {
-          await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
-          await progress(80)
-          isStopped = true
-        })(),
+      async function loadWithAdds(dure: Dure, name: string, tx: pg.Client): Promise<void> {
+        for (let i = 0; !isStopped; i++) {
+          await tx.query('begin')
+          await dure.transact((step) => step.add(dure.queue('jobs'), `${name} ${i}`), { ...PATIENT, tx })
+          await tx.query('select pg_sleep(0.01); commit')
+          added.push(`${name} ${i}`)
+        }
+      }
+      const progress = (count: number) => {
+        const target = added.length + count
+        return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
+      }
+      const [first, second] = [await connect(), await connect()]
+      const loads = Promise.all([
+        load(old, 'a'),
+        load(otherOld, 'b'),
+        load(old, 'c', first),
+        load(otherOld, 'd', second),
+        loadWithAdds(old, 'g', await connect()),
       ])
-    }
-    await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
-    await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
-    const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
-    expect(rows).toEqual([{ deadlocks: 0 }])
-  })
+      const upgrade = async () => {
+        await progress(40)
+        await using one = await open({ engine: postgres({ url: server.url, schema }) })
+        await using two = await open({ engine: postgres({ url: server.url, schema }) })
+        await Promise.all([
+          load(one, 'e'),
+          load(two, 'f'),
+          loadWithAdds(one, 'h', await connect()),
+          (async () => {
+            await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
+            await progress(80)
+            isStopped = true
+          })(),
+        ])
+      }
+      await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
+      await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
+      const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
+      expect(rows).toEqual([{ deadlocks: 0 }])
+    },
+  )
 
   test.each([
     ['the commit lock', 'held_commit'],

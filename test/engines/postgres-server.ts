@@ -29,6 +29,10 @@ export const requirePostgres = (): boolean =>
     requiredBy: 'DURE_REQUIRE_ENGINES',
   })
 
+/** Runs a client program of PostgreSQL, such as `pg_dump`, and returns its output. */
+export const runPostgresProgram = (name: string, args: readonly string[], input?: string): string =>
+  execFileSync(join(programs!, name), args, { input, encoding: 'utf8', stdio: 'pipe' })
+
 /**
  * A PostgreSQL server on loopback, with its own data directory. It refuses to run as root, so root starts it as
  * `nobody`.
@@ -38,6 +42,12 @@ export class PostgresServer implements AsyncDisposable {
   readonly #isRoot = process.getuid?.() === 0
   #port = 0
   #process: ServerProcess | undefined
+  readonly #settings: string
+
+  /** `settings` are further lines of postgresql.conf. */
+  constructor(settings = '') {
+    this.#settings = settings
+  }
 
   get url(): string {
     return `postgres://app@127.0.0.1:${this.#port}/postgres`
@@ -51,7 +61,7 @@ export class PostgresServer implements AsyncDisposable {
       const [program, args] = this.#command('initdb', ['-D', data, '-U', 'app', '--auth=trust', '--no-sync'])
       execFileSync(program, [...args], { stdio: 'ignore' })
       const settings = `listen_addresses = '127.0.0.1'\nport = ${this.#port}\nunix_socket_directories = ''\nmax_prepared_transactions = 20\n`
-      appendFileSync(join(data, 'postgresql.conf'), settings)
+      appendFileSync(join(data, 'postgresql.conf'), settings + this.#settings)
     }
     const [program, args] = this.#command('postgres', ['-D', data])
     await waitFor('PostgreSQL', START_MS, async () => {

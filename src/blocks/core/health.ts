@@ -1,6 +1,6 @@
-import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
 import type { BlockContext } from './block-context.ts'
 import { errorText } from './error-text.ts'
 import { monitorOf } from './monitor.ts'
@@ -13,6 +13,8 @@ export interface Health {
   readonly connection: ConnectionHealth
   /** The background workers of this client that have not been closed. */
   readonly workers: readonly WorkerHealth[]
+  /** Present while the store waits for an operator, after it has found that it was restored, copied or renamed. */
+  readonly warning?: string
 }
 
 export interface ConnectionHealth {
@@ -22,10 +24,6 @@ export interface ConnectionHealth {
   readonly error?: string
 }
 
-/**
- * The key that the health check reads. Every user may read keys with the `+session` prefix, so the check needs no role.
- */
-const PROBE_KEY = utf8('+session\0health')
 const PROBE_TIMEOUT_MS = 2_000
 
 /** Probes the store with one strong read, and collects the state of the workers. */
@@ -33,8 +31,13 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const { clock } = context.runtime
   const { signal, timeoutMs = PROBE_TIMEOUT_MS } = options
   const startMs = clock.monotonicMs()
-  const probed = await context.store.get(PROBE_KEY, { signal, timeoutMs }).then(
-    () => ({ state: 'up' as const }),
+  let isRestored = false
+  // Every user may read this key, so the check needs no role.
+  const probed = await context.store.get(restoredKey, { signal, timeoutMs }).then(
+    ({ exists }) => {
+      isRestored = exists
+      return { state: 'up' as const }
+    },
     (error: unknown) => {
       const isClosed = error instanceof DureError && error.code === 'closed'
       return { state: isClosed ? ('closed' as const) : ('down' as const), error: errorText(error) }
@@ -43,5 +46,6 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const connection = { ...probed, latencyMs: Math.round(clock.monotonicMs() - startMs) }
   const workers = [...monitorOf(context).workers].map(({ health }) => health)
   const areWorking = workers.every(({ state }) => state === 'running' || state === 'degraded')
-  return { isHealthy: connection.state === 'up' && areWorking, connection, workers }
+  const health = { isHealthy: connection.state === 'up' && areWorking, connection, workers }
+  return isRestored ? { ...health, warning: RESTORED_WARNING } : health
 }

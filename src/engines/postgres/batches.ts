@@ -49,6 +49,13 @@ const BATCH_MS = 60_000
 const CHECK_MS = 100
 
 /**
+ * Resolves once the pending microtasks, and those that they queue, have run. A worker's completion and its next claim
+ * are several `await`s apart, and must still share a batch.
+ */
+const endOfTick = (): Promise<void> =>
+  new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)))
+
+/**
  * Combines the requests that arrive while earlier statements are in flight into one SQL statement. That statement
  * always starts after its requests were made, so no request gets a stale result.
  */
@@ -88,12 +95,11 @@ export class Batches<Request, Response> {
 
   async #sendAll(): Promise<void> {
     this.#inFlight++
-    // Yield once before sending, so that requests made in the same tick share a batch.
-    await undefined
-    while (this.#waiting.length > 0) {
+    do {
+      await endOfTick()
       const batch = this.#takeBatch()
       if (batch.length > 0) await this.#send(batch)
-    }
+    } while (this.#waiting.length > 0)
     this.#obstacle = undefined
     this.#inFlight--
   }

@@ -7,7 +7,7 @@ import { bytesOfHex } from './entry-row.ts'
 import { base64, encodeComparisons } from './requests.ts'
 import type { CommitResponse } from './writes.ts'
 
-/** Encodes a request to claim rows, such as jobs, as JSON for the SQL function `apply`; see `schema/claim.ts`. */
+/** Encodes a request to claim rows, such as jobs, as JSON for the SQL function `apply_requests`; see `schema/claim.ts`. */
 export function encodeClaim({ comparisons = [], selections, label, skipMarker }: ClaimRequest): string {
   return JSON.stringify({
     compare: encodeComparisons(comparisons),

@@ -1,11 +1,13 @@
 import type { Client } from 'pg'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { EngineLog } from '../../ports/key-value/engine.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
+import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import {
   isConnectionRejected,
-  isLockTimeout,
+  isStatementAborted,
   isTransientServerError,
   isUserError,
 } from '../../sql/dialects/postgres/server-errors.ts'
@@ -14,14 +16,20 @@ import { UNFINISHED_FORMAT, unfinishedCopy } from './copy/unfinished-copy.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
 import type { EngineOptions } from './options.ts'
 import { explainPrivileges, migrate, type RunSql } from './schema/migration.ts'
+import { OTHER_STORE } from './schema/origin.ts'
 import { FORMAT } from './schema/schema-sql.ts'
 import { CONNECT_MS, openServers, type Row, runStatement, type Server } from './server.ts'
+import { type Warn, warnTo } from './warnings.ts'
 
 const PREPARE_MS = 30_000
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
 
 interface Query {
-  readonly text: string
+  /**
+   * A statement in the application's transaction is a function of an SQL condition, which it must evaluate. The
+   * condition fails the statement if the transaction is connected to another store.
+   */
+  readonly text: string | ((isThisStore: string) => string)
   readonly values?: readonly unknown[]
   /** The parameters to use instead of `values` when the statement is resent after an attempt that got no response. */
   readonly resentValues?: readonly unknown[]
@@ -45,15 +53,18 @@ export class Connections {
   #prepared: Promise<number> | undefined
   /** Whether the schema of the current primary was found usable. */
   isPrepared = false
+  #storeId = ''
+  readonly warn: Warn
 
-  private constructor(servers: readonly Server[], schema: string) {
+  private constructor(servers: readonly Server[], schema: string, warn: Warn) {
+    this.warn = warn
     this.#servers = servers
     this.schemaName = schema
     this.schema = `"${schema}"`
   }
 
-  static async open(options: EngineOptions): Promise<Connections> {
-    return new Connections(await openServers(options), options.schema ?? 'dure')
+  static async open(options: EngineOptions, log?: EngineLog): Promise<Connections> {
+    return new Connections(await openServers(options), options.schema ?? 'dure', warnTo(log))
   }
 
   get #server(): Server {
@@ -78,13 +89,16 @@ export class Connections {
    */
   async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
     await this.prepare(call)
-    const { text, values = [], resentValues = values, hasEffect = false } = query
+    const { schema } = this
+    const { values = [], resentValues = values, hasEffect = false } = query
+    const isThisStore = tx === undefined ? `${schema}.leads()` : `${schema}.require_store('${this.#storeId}')`
+    const text = typeof query.text === 'string' ? query.text : query.text(isThisStore)
     if (tx === undefined) {
       return this.#attempt(call, hasEffect, () =>
         runStatement(this.#server, text, call.isOutcomeUnknown ? resentValues : values, call.remainingMs),
       )
     }
-    return this.#queryInTransaction(call, query, tx)
+    return this.#queryInTransaction(call, { ...query, text }, tx)
   }
 
   /** Opens a dedicated connection, for notifications and long range reads. The caller ends it. */
@@ -108,7 +122,7 @@ export class Connections {
   /** Runs a statement in the application's transaction. It never retries, because an error aborts that transaction. */
   async #queryInTransaction(
     call: Call,
-    { text, values = [], hasEffect = false }: Query,
+    { text, values = [], hasEffect = false }: Query & { readonly text: string },
     tx: SqlTransaction,
   ): Promise<readonly Row[]> {
     // If no response arrives, a write's outcome is unknown: the statement may still have run, and then takes effect
@@ -120,7 +134,10 @@ export class Connections {
     if ('value' in ended) return ended.value.rows
     const { error: cause } = ended
     const message = cause instanceof Error ? cause.message : String(cause)
-    const code = isUserError(cause) ? 'invalid' : 'unavailable'
+    const isOtherStore = (cause as { readonly code?: unknown } | undefined)?.code === OTHER_STORE
+    // The id also changes if the store was restored in place.
+    if (isOtherStore) this.#prepared = undefined
+    const code = isOtherStore || isUserError(cause) ? 'invalid' : 'unavailable'
     throw call.error(code, `PostgreSQL, in your transaction: ${message}`, { cause })
   }
 
@@ -140,7 +157,7 @@ export class Connections {
       const message = error instanceof Error ? error.message : String(error)
       const { length } = this.#servers
       const hasOthers = isConnectionRejected(error) && refusing.add(failures % length).size < length
-      if (!isTransientServerError(error) && !hasOthers) {
+      if (!isTransientServerError(error) && !isStatementAborted(error) && !hasOthers) {
         const code = isUserError(error) ? 'invalid' : 'unavailable'
         throw error instanceof DureError
           ? error
@@ -150,8 +167,8 @@ export class Connections {
       // server is a replica.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isOutcomeUnknown ||= hasEffect
-      // Try the next server, except after a lock timeout: a server that reports one is the primary, and is working.
-      if (!isLockTimeout(error)) this.#failOver(failures)
+      // Try the next server, except after a conflict or a timeout: a server that reports one is the primary, and is working.
+      if (!isStatementAborted(error)) this.#failOver(failures)
       await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
@@ -172,16 +189,26 @@ export class Connections {
     const server = this.#server
     const run: RunSql = (text, values = []) => runStatement(server, text, values, PREPARE_MS)
     const revision = await migrate(run, this.schemaName)
-    const text = `select format, ${DURABILITY_COLUMNS} from ${schema}.state where ${schema}.leads()`
-    const [state] = await run(text).catch((error: unknown) => {
-      throw explainPrivileges(error, this.schemaName)
-    })
-    if (state?.format === UNFINISHED_FORMAT)
+    const select = (text: string, values?: readonly unknown[]): Promise<readonly Row[]> =>
+      run(text, values).catch((error: unknown) => {
+        throw explainPrivileges(error, this.schemaName)
+      })
+    const [stored] = await select(`select format from ${schema}.state where ${schema}.leads()`)
+    if (stored?.format === UNFINISHED_FORMAT)
       throw new DureError('data-directory', unfinishedCopy(`the schema ${schema}`))
-    if (state?.format !== FORMAT) {
-      const message = `the schema ${schema} has format ${String(state?.format)}, and this release supports ${FORMAT}: upgrade Dure`
+    // A schema that was restored without its data has no format, and `check_origin` makes it an empty store.
+    if (stored !== undefined && stored.format !== FORMAT) {
+      const message = `the schema ${schema} has format ${String(stored.format)}, and this release supports ${FORMAT}: upgrade Dure`
       throw new DureError('data-directory', message)
     }
+    await select(`select ${schema}.check_origin()`)
+    const [state] = (await select(
+      `select ${schema}.store_id() as id, exists (select from ${schema}.entry where key = $1) as is_restored, ${DURABILITY_COLUMNS}`,
+      [restoredKey],
+    )) as [Row]
+    if (state.is_restored === true && state.id !== this.#storeId)
+      this.warn({ event: 'store-restored' }, `the schema ${schema}: ${RESTORED_WARNING}`)
+    this.#storeId = state.id as string
     this.durability = durabilityOf(state, this.#servers.length - 1)
     this.isPrepared = true
     return revision

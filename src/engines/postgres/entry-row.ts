@@ -22,3 +22,6 @@ export const storedRow = ({ hexkey, hexvalue, version }: Readonly<Record<string,
   value: bytesOfHex(hexvalue as string),
   version: versionFromNumber(Number(version)),
 })
+
+export const hexOf = (key: Uint8Array): string =>
+  Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex')

@@ -3,6 +3,7 @@ import type { Transaction } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
+import { EXPIRY_GRACE_MS } from './schema/clients.ts'
 import type { Writes } from './writes.ts'
 
 /**
@@ -15,11 +16,10 @@ const BYSTANDER_POLL_MS = 5_000
  * The delay between commits while a backlog of expired rows is removed, so that other commits can get the write lock.
  */
 const BACKLOG_POLL_MS = 50
-/**
- * The head start of the expirer, which is the client responsible for removing expired rows. Any other client removes a
- * row only once it has been expired for this long.
- */
-const GRACE_MS = 250
+/** Rows that expired this long ago suggest a backlog, because each commit removes only a limited number of rows. */
+const BACKLOG_MS = 2 * POLL_MS
+/** How long a read waits for the removal of expired rows, which needs the write lock. */
+const REMOVAL_WAIT_MS = 500
 const CALL_MS = 5_000
 const EXPIRER_RANK = 0
 
@@ -27,11 +27,14 @@ const EXPIRER_RANK = 0
  * Removes expired rows on time. One client of the schema, the expirer, is elected to do this, and a second one stands
  * by. The election only avoids duplicate work: removal is an ordinary commit, so any number of clients can do it
  * safely.
+ *
+ * Only a client with a watch or a lease polls. Any other client sends nothing while idle, and checks before it reads.
  */
 export class Expiry {
   readonly #connections: Connections
   readonly #writes: Writes
   readonly #warning: FailureWarning
+  readonly #isNeeded: () => boolean
   readonly #client = randomUUID()
   #rank: number | null = null
   /**
@@ -48,16 +51,53 @@ export class Expiry {
    * a second connection.
    */
   #bystanderPollMs = BYSTANDER_POLL_MS / 2
+  #isPolling = false
+  /** The last check that a read has made. */
+  #check: { readonly atMs: number; readonly done: Promise<void> } | undefined
   #isClosed = false
 
-  constructor(connections: Connections, writes: Writes) {
+  constructor(connections: Connections, writes: Writes, isNeeded: () => boolean) {
+    this.#isNeeded = isNeeded
     this.#connections = connections
     this.#writes = writes
     this.#warning = new FailureWarning(
       connections,
       'this client cannot remove expired leases and keys, so they may stay until the next commit',
     )
+  }
+
+  /** Polls for as long as `isNeeded` returns true. */
+  start(): void {
+    if (this.#isPolling) return
+    this.#isPolling = true
     this.#schedulePoll(0)
+  }
+
+  /** Removes expired rows, unless this client polls for them or has just checked. */
+  async beforeRead(call: Call): Promise<void> {
+    const atMs = performance.now()
+    if (this.#check === undefined || atMs - this.#check.atMs > POLL_MS) {
+      if (this.#isPolling) return
+      this.#check = { atMs, done: this.#removeIfDue() }
+    }
+    // The read takes the rest of the call's time, and reports a server that does not respond.
+    const { done } = this.#check
+    await call.wait<void>(call.remainingMs / 2, (resolve) => {
+      void done.then(resolve)
+      return () => {}
+    })
+  }
+
+  async #removeIfDue(): Promise<void> {
+    try {
+      if ((await this.#ask(null)).leftMs > 0) return
+      const call = new Call(REMOVAL_WAIT_MS)
+      // One commit removes a limited number of rows, so repeat it while some are long overdue.
+      do await this.#writes.expireDue(call)
+      while ((await this.#ask(null)).leftMs < -BACKLOG_MS)
+    } catch (error) {
+      this.#warning.failed(error)
+    }
   }
 
   /**
@@ -70,7 +110,7 @@ export class Expiry {
     for (const operation of operations) {
       const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined
       if (ttlMs === undefined || ttlMs >= BYSTANDER_POLL_MS) continue
-      this.#standByUntilMs = Math.max(this.#standByUntilMs, nowMs + ttlMs + GRACE_MS)
+      this.#standByUntilMs = Math.max(this.#standByUntilMs, nowMs + ttlMs + EXPIRY_GRACE_MS)
       if (this.#timer !== undefined && this.#pollAtMs > nowMs + POLL_MS) this.#schedulePoll(POLL_MS)
     }
   }
@@ -79,7 +119,12 @@ export class Expiry {
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
+    await this.#resign(timeoutMs)
+  }
+
+  async #resign(timeoutMs: number): Promise<void> {
     if (this.#rank === null) return
+    this.#rank = null
     const text = `delete from ${this.#connections.schema}.expirer where client = $1`
     // Errors are ignored: if this client cannot give up its role in removing expired rows, the role expires after a few
     // seconds.
@@ -95,6 +140,8 @@ export class Expiry {
     // The timer is unref'd, so that polling for expired rows does not keep the process alive.
     this.#timer = setTimeout(async () => {
       this.#timer = undefined
+      this.#isPolling = this.#isNeeded()
+      if (!this.#isPolling) return this.#resign(CALL_MS)
       try {
         this.#schedulePoll(await this.#poll())
         this.#warning.succeeded()
@@ -107,21 +154,27 @@ export class Expiry {
 
   /** Checks once for expired rows, removes them if this client should, and returns the delay until the next poll. */
   async #poll(): Promise<number> {
-    const text = `select own_rank, left_ms from ${this.#connections.schema}.poll_expiry($1)`
     const startMs = performance.now()
-    const [row] = await this.#connections.query(new Call(CALL_MS), { text, values: [this.#client] })
-    this.#rank = row!.own_rank as number | null
-    const isExpirer = this.#rank === EXPIRER_RANK
-    const leftMs = (row!.left_ms as number | null) ?? Number.POSITIVE_INFINITY
-    const isDue = leftMs <= (isExpirer ? 0 : -GRACE_MS)
+    const { rank, leftMs } = await this.#ask(this.#client)
+    this.#rank = rank
+    const isExpirer = rank === EXPIRER_RANK
+    const isDue = leftMs <= (isExpirer ? 0 : -EXPIRY_GRACE_MS)
     if (isDue && !this.#isClosed) await this.#writes.expireDue(new Call(CALL_MS))
-    // Poll again soon if rows expired more than two polling intervals ago. That suggests a backlog, because each commit
-    // removes only a limited number of rows.
-    if (isExpirer && leftMs < -2 * POLL_MS) return BACKLOG_POLL_MS
+    if (isExpirer && leftMs < -BACKLOG_MS) return BACKLOG_POLL_MS
     if (isExpirer && !isDue) return Math.min(leftMs + 1, POLL_MS)
     if (this.#rank !== null || startMs < this.#standByUntilMs) return POLL_MS
     const delayMs = this.#bystanderPollMs
     this.#bystanderPollMs = BYSTANDER_POLL_MS
     return delayMs
+  }
+
+  /** Returns the rank of `caller`, and the time until the next row expires. A null caller takes no rank. */
+  async #ask(caller: string | null): Promise<{ readonly rank: number | null; readonly leftMs: number }> {
+    const text = `select own_rank, left_ms from ${this.#connections.schema}.poll_expiry($1)`
+    const [row] = await this.#connections.query(new Call(CALL_MS), { text, values: [caller] })
+    return {
+      rank: row!.own_rank as number | null,
+      leftMs: (row!.left_ms as number | null) ?? Number.POSITIVE_INFINITY,
+    }
   }
 }

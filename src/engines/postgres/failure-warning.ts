@@ -33,9 +33,6 @@ export class FailureWarning {
     const cause = error instanceof DureError ? (error.cause ?? error) : error
     const explained = explainPrivileges(cause, this.#connections.schemaName)
     const problem = explained instanceof Error ? explained.message : String(explained)
-    process.emitWarning(`${this.#consequence}: ${problem}`, {
-      type: 'DureWarning',
-      code: 'DURE_BACKGROUND_STATEMENT_FAILED',
-    })
+    this.#connections.warn({ event: 'background-statement-failed' }, `${this.#consequence}: ${problem}`)
   }
 }

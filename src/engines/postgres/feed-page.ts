@@ -3,6 +3,7 @@ import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import type { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { comparePositions, END_OF_COMMIT, type FeedPosition } from './feed-position.ts'
+import { stateSql } from './schema/tables.ts'
 
 const PAGE_CHANGES = 500
 const PAGE_BYTES = 4 << 20
@@ -48,7 +49,7 @@ export async function readFeedPage(
   const start = requests.map(({ position }) => position).reduce(earlier)
   const text = `select history, commits, compacted, change.*,
       (select jsonb_agg(array[after, until])::text from ${schema}.timeline where until > $1) as lost
-    from ${schema}.state left join lateral (
+    from ${stateSql(schema)} left join lateral (
       select *, sum(size) over (order by commit, ordinal) as bytes from (
         select commit, ordinal, key, value, length(key) + coalesce(length(value), 0) as size from ${schema}.change
         where (commit, ordinal) > ($1, $2) and commit >= ($3::bigint[])[width_bucket(key, $4::bytea[]) + 1]

@@ -7,6 +7,7 @@ import type { Connections } from './connections.ts'
 import { type FeedChange, type FeedPage, readFeedPage } from './feed-page.ts'
 import { comparePositions, type FeedPosition } from './feed-position.ts'
 import { Registrations, type WatchedRange } from './registrations.ts'
+import { stateSql } from './schema/tables.ts'
 
 /**
  * How often to poll the change feed for watched ranges that get no notifications, for example behind a connection
@@ -78,7 +79,7 @@ export class Feed {
       onHint: (watched) => this.#markStale(watched, 'hint'),
       onLost: () => this.#poll(),
     })
-    const text = `select history, commits from ${connections.schema}.state where ${connections.schema}.leads()`
+    const text = `select history, commits from ${stateSql(connections.schema)} where ${connections.schema}.leads()`
     this.#states = new Batches({
       concurrency: 2,
       sendBatch: async (call, callers) => {

@@ -14,7 +14,7 @@ export async function readFirstPage(
 ): ReturnType<Connections['query']> {
   // The left side of this join is a single row, so the join preserves the page's row order. An empty page yields one
   // row whose page columns are null.
-  const text = `select is_staged, page.* from ${connections.schema}.is_range_staged($1, $2) as is_staged
+  const text = `select is_staged, page.* from ${connections.schema}.is_range_staged($1::text::bytea, $2::text::bytea) as is_staged
     left join lateral (select * from (${query.text}) as found where not is_staged) as page on true`
   const rows = await connections.query(call, { text, values: query.values })
   if (rows[0]!.is_staged !== true) return rows[0]!.version === null ? [] : rows

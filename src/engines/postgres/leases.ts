@@ -32,6 +32,10 @@ export class Leases {
     this.#writes = writes
   }
 
+  get isHoldingAny(): boolean {
+    return this.#held.size > 0
+  }
+
   /** Whether this store granted the lease, which may since have ended. */
   isOwn = (lease: Lease): boolean => lease instanceof HeldLease && lease.owner === this
 

@@ -13,7 +13,7 @@ export const lockWaitMs = ({ remainingMs, timeoutMs }: Call): number =>
 
 /**
  * Builds the error text for a timeout while waiting for the store's write lock. `holder` describes the session that
- * holds the lock, as returned by the SQL function `acquire_lock`.
+ * holds the lock, as returned by the SQL function `wait_for_lock`.
  */
 export const blockedBy = (holder: string): string =>
   `the store's write lock is held by ${holder}. A transaction that was passed as \`tx\` may hold it until it ends: ` +

@@ -1,7 +1,8 @@
 import { Call } from '../core/call.ts'
 import { Connections } from './connections.ts'
 import { checkOptions, checkSchemaName } from './options.ts'
-import { grantsSql, migrationScript } from './schema/migration.ts'
+import { grantsSql } from './schema/grants.ts'
+import { migrationScript } from './schema/migration.ts'
 import { REVISION } from './schema/schema-sql.ts'
 
 interface Target {

@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
+import type { EngineLog } from '../../ports/key-value/engine.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
   CallOptions,
@@ -104,11 +105,15 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     this.#leases = new Leases(connections, this.#calls, this.#writes)
     this.#feed = new Feed(connections, () => void this.#staging.drainNow())
     this.#snapshots = new Snapshots(connections)
-    this.#expiry = new Expiry(connections, this.#writes)
+    this.#expiry = new Expiry(
+      connections,
+      this.#writes,
+      () => this.#watches.size > 0 || this.#leases.isHoldingAny,
+    )
   }
 
-  static async open(options: EngineOptions): Promise<PostgresStore> {
-    return new PostgresStore(await Connections.open(options))
+  static async open(options: EngineOptions, log?: EngineLog): Promise<PostgresStore> {
+    return new PostgresStore(await Connections.open(options, log))
   }
 
   get writeObstacle(): string | undefined {
@@ -183,6 +188,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     if (this.#calls.isClosed) throw closed()
     const watch = new PostgresWatch(this.#feed, range, options, (ended) => this.#watches.delete(ended))
     this.#watches.add(watch)
+    this.#expiry.start()
     return watch
   }
 
@@ -194,7 +200,9 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
 
   async lease(options: LeaseOptions): Promise<Lease> {
     validateLeaseOptions(options)
-    return this.#leases.grant(options)
+    const lease = await this.#leases.grant(options)
+    this.#expiry.start()
+    return lease
   }
 
   close(options?: { readonly timeoutMs?: number }): Promise<void> {
@@ -208,11 +216,12 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
 
   #get(keys: readonly Uint8Array[], options: ReadOptions | undefined): Promise<Stored[]> {
     const tx = txOf(options)
-    return this.#calls.run(options, (call) =>
-      tx === undefined
+    return this.#calls.run(options, async (call) => {
+      await this.#expiry.beforeRead(call)
+      return tx === undefined
         ? this.#reads.get(call, keys, options?.consistency !== 'eventual')
-        : this.#reads.getWithin(call, keys, tx),
-    )
+        : this.#reads.getWithin(call, keys, tx)
+    })
   }
 
   /**
@@ -228,6 +237,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
       writes: this.#writes,
       snapshots: this.#snapshots,
       shortRanges: this.#shortRanges,
+      expiry: this.#expiry,
     }
     yield* readRange(sources, this.#calls, range, joined)
   }

@@ -22,9 +22,9 @@ export function postgres(options: PostgresOptions | PostgresPoolOptions): Engine
   checkOptions(options)
   return {
     name: 'postgres',
-    open: async () => {
+    open: async ({ log } = {}) => {
       const { PostgresStore } = await import('./postgres-store.ts')
-      return PostgresStore.open(options)
+      return PostgresStore.open(options, log)
     },
   }
 }

@@ -2,9 +2,10 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
-import type { Calls } from '../core/call.ts'
+import type { Call, Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
-import { entryColumns, storedRow } from './entry-row.ts'
+import { entryColumns, hexOf, storedRow } from './entry-row.ts'
+import type { Expiry } from './expiry.ts'
 import { readFirstPage } from './first-page.ts'
 import { SHORT_RANGE_ROWS_MAX, type ShortRanges } from './short-ranges.ts'
 import type { Snapshots } from './snapshots.ts'
@@ -17,6 +18,7 @@ interface RangeSources {
   readonly writes: Writes
   readonly snapshots: Snapshots
   readonly shortRanges: ShortRanges
+  readonly expiry: Expiry
 }
 
 /**
@@ -25,7 +27,7 @@ interface RangeSources {
  * would not give one snapshot during concurrent writes, because the table keeps no old versions of rows.
  */
 export async function* readRange(
-  { connections, writes, snapshots, shortRanges }: RangeSources,
+  { connections, writes, snapshots, shortRanges, expiry }: RangeSources,
   calls: Calls,
   { from, to }: KeyRange,
   options: RangeOptions = {},
@@ -34,24 +36,33 @@ export async function* readRange(
   const { tx } = options as SqlCallOptions
   const valueBytesMax = Math.min(options.valueBytesMax ?? limits.valueBytesMax, limits.valueBytesMax)
   const isShort = limit !== undefined && limit <= pageSize
+  const readFirst = <Rows>(read: (call: Call) => Promise<Rows>): Promise<Rows> =>
+    calls.run(options, (call) => expiry.beforeRead(call).then(() => read(call)))
   if (isShort && limit <= SHORT_RANGE_ROWS_MAX && tx === undefined) {
     const range = { from, to, limit, reverse, valueBytesMax, isStrong: options.consistency !== 'eventual' }
-    for (const row of await calls.run(options, (call) => shortRanges.read(call, range))) {
+    for (const row of await readFirst((call) => shortRanges.read(call, range))) {
       checkOpen(calls, options)
       yield row
     }
     return
   }
   const order = reverse ? 'desc' : 'asc'
-  const text = `select ${entryColumns(valueBytesMax)} from ${connections.schema}.entry
-    where key >= $1 and ($2::bytea is null or key < $2) and ${connections.schema}.leads() order by key ${order}`
-  const values = [from, to ?? null]
+  const select = (
+    isThisStore: string,
+  ): string => `select ${entryColumns(valueBytesMax)} from ${connections.schema}.entry
+    where key >= $1::text::bytea and ($2::text is null or key < $2::text::bytea) and ${isThisStore} order by key ${order}`
+  const text = select(`${connections.schema}.leads()`)
+  // The bounds are text, because the application's driver may not know how to send bytes.
+  const values = [from, to].map((bound) => (bound === undefined ? null : `\\x${hexOf(bound)}`))
   const first = Math.min(limit ?? Number.POSITIVE_INFINITY, pageSize + (isShort ? 0 : 1))
-  const firstPage = { text: `${text} limit ${first}`, values }
-  const rows = await calls.run(options, (call) =>
+  const rows = await readFirst((call) =>
     tx !== undefined || options.consistency === 'eventual'
-      ? connections.query(call, firstPage, tx)
-      : readFirstPage({ connections, writes }, call, firstPage),
+      ? connections.query(
+          call,
+          { text: (isThisStore) => `${select(isThisStore)} limit ${first}`, values },
+          tx,
+        )
+      : readFirstPage({ connections, writes }, call, { text: `${text} limit ${first}`, values }),
   )
   if (tx !== undefined && rows.length > pageSize) {
     throw new DureError(

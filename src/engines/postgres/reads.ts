@@ -4,7 +4,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
-import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
+import { ENTRY_COLUMNS, hexOf, storedRow } from './entry-row.ts'
 import { serialized } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
@@ -61,11 +61,9 @@ export class Reads {
 
   async #find(call: Call, keys: Keys, tx?: SqlTransaction): Promise<(keys: Keys) => Found> {
     const { schema } = this.#connections
-    const entries = `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${schema}.leads()`
-    const text =
-      tx === undefined
-        ? `${entries} union all select encode(key, 'hex'), null, null from ${schema}.staged_keys($1::text::bytea[]) as key`
-        : entries
+    const staging = ` union all select encode(key, 'hex'), null, null from ${schema}.staged_keys($1::text::bytea[]) as key`
+    const text = (isThisStore: string): string =>
+      `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${isThisStore}${tx === undefined ? staging : ''}`
     // Send the keys as one array literal in text form, because drivers disagree about how to send an array of buffers.
     const elements = [...new Set(keys.map(hexOf))].map((hex) => `"\\\\x${hex}"`)
     const rows = await this.#connections.query(call, { text, values: [`{${elements.join()}}`] }, tx)
@@ -83,5 +81,3 @@ export class Reads {
     })
   }
 }
-
-const hexOf = (key: Uint8Array): string => Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex')

@@ -72,8 +72,9 @@ export async function callInTransaction<Result>(
   // client, read the transaction id now: if the next statement gets the same id, both ran in one transaction.
   const [before] =
     'getTransactionStatus' in tx ? [] : await connections.query(call, { text: current }, inTurn)
-  const text = `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result
-    from (${current}) as current`
+  const text = (isThisStore: string): string =>
+    `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result
+    from (${current}) as current where ${isThisStore}`
   const query = { text, values: [before?.xid ?? EXPECTED_XID, ...values], hasEffect: true }
   const [row] = await connections.query(call, query, inTurn)
   if (row!.result !== null) return { result: JSON.parse(row!.result as string), xid: row!.xid as string }

@@ -1,9 +1,11 @@
+import { EventEmitter } from 'node:events'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { SqlTransaction, StagedCommits } from '../../ports/key-value/sql-transaction.ts'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { encodeRequest } from './requests.ts'
+import { drainedSql } from './schema/staging.ts'
 import { callInTransaction, serialized } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
@@ -32,6 +34,7 @@ export class Staging {
    * the transaction last staged a write.
    */
   readonly #followed = new Map<string, number>()
+  readonly #observed = new WeakSet<SqlTransaction>()
   #emptyPolls = 0
   #isPolling = false
   #timer: NodeJS.Timeout | undefined
@@ -64,7 +67,8 @@ export class Staging {
         Math.ceil(call.timeoutMs),
       ],
     })
-    if (isStaged && requests.length > 0) {
+    if (isStaged && requests.length + (fence?.operations.length ?? 0) > 0) {
+      this.#drainWhenIdle(tx)
       this.#followed.set(xid, performance.now())
       this.#emptyPolls = 0
       this.#schedulePoll()
@@ -73,7 +77,7 @@ export class Staging {
   }
 
   /**
-   * Applies the jobs that the SQL function `add_job` has left in the table `staged`. Calls that arrive while this is
+   * Applies the rows in the table `staged`. Calls that arrive while this is
    * running are combined into one further pass.
    */
   async drainNow(): Promise<void> {
@@ -103,6 +107,20 @@ export class Staging {
     if (this.#followed.size > 0) await this.#drainEnded(new Call(timeoutMs))
   }
 
+  /** Drains as soon as a `pg` client has left its transaction, which is sooner than a poll. Other drivers have no such event. */
+  #drainWhenIdle(client: SqlTransaction & { readonly getTransactionStatus?: () => string | null }): void {
+    if (!(client instanceof EventEmitter) || client.getTransactionStatus === undefined) return
+    if (this.#observed.has(client)) return
+    const onIdle = (): void => {
+      if (client.getTransactionStatus!() !== 'I') return
+      client.off('drain', onIdle)
+      this.#observed.delete(client)
+      void this.drainNow()
+    }
+    this.#observed.add(client)
+    client.on('drain', onIdle)
+  }
+
   #schedulePoll(): void {
     if (this.#isPolling || this.#isClosed || this.#followed.size === 0) return
     this.#isPolling = true
@@ -119,9 +137,10 @@ export class Staging {
   }
 
   async #drainEnded(call: Call): Promise<void> {
+    const { schema } = this.#connections
     // Select the tracked transactions that have ended. `pg_visible_in_snapshot` is true after both a commit and a
     // rollback.
-    const text = `select xid::text as xid, exists (select from ${this.#connections.schema}.staged where id > 0) as is_staged
+    const text = `select xid::text as xid, exists (select from ${schema}.staged where id > ${drainedSql(schema)}) as is_staged
       from unnest($1::text::xid8[]) as xid where pg_visible_in_snapshot(xid, pg_current_snapshot())`
     try {
       const ended = await this.#connections.query(call, { text, values: [`{${[...this.#followed.keys()]}}`] })

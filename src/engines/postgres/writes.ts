@@ -29,7 +29,7 @@ export interface CommitResponse {
   readonly lease?: number
 }
 
-/** The JSON that the SQL function `submit` returns. The fields are described in `schema/submit-function.ts`. */
+/** The JSON that the SQL routines `send` and `submit` return. The fields are described in `schema/submit-function.ts`. */
 type Submitted = { readonly failures?: readonly string[] } & (
   | { readonly answers: readonly CommitResponse[] }
   | { readonly holder: string }
@@ -113,7 +113,8 @@ export class Writes {
       if ('answers' in result) return result.answers[0]!
       if ('backlog' in result) upTo = result.backlog
       call.problem = 'holder' in result ? blockedBy(result.holder) : DRAINING
-      if ('holder' in result || lockWaitMs(call) <= 0) throw call.timeoutError()
+      // The server ends a wait early if `statement_timeout` is short.
+      if (lockWaitMs(call) <= 0) throw call.timeoutError()
     }
   }
 
@@ -132,7 +133,7 @@ export class Writes {
     requests: readonly Request[],
     batch: Batch,
   ): Promise<readonly CommitResponse[] | Postponed> {
-    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
+    const text = `call ${this.#connections.schema}.send($1, $2, $3::text::jsonb, $4, $5, $6, null)`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
     // The server records each batch's number so that it can reject duplicates and older batches. It can skip that write
@@ -182,9 +183,9 @@ export class Writes {
   #warnOf({ failures = [] }: Submitted): void {
     for (const failure of failures) {
       const table = `${this.#connections.schema}.staged_failure`
-      process.emitWarning(
+      this.#connections.warn(
+        { event: 'staged-write-failed' },
         `a job, event or saga of a committed SQL transaction could not be written, and is kept in ${table} (${failure})`,
-        { type: 'DureWarning', code: 'DURE_STAGED_WRITE_FAILED' },
       )
     }
   }

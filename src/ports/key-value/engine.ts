@@ -1,3 +1,4 @@
+import type { LogFields } from '../../foundation/logger.ts'
 import type { KeyValueStore } from './key-value-store.ts'
 
 /**
@@ -14,5 +15,10 @@ export interface Engine {
   /** The name shown in messages and tables. It equals `guarantees.engine` of the engine's stores. */
   readonly name: string
   /** Opens a new client of the same data on each call. Closing a client releases only the resources opened for it. */
-  open(): Promise<KeyValueStore>
+  open(options?: { readonly log?: EngineLog | undefined }): Promise<KeyValueStore>
+}
+
+/** Where an engine reports a problem that no call can throw. It never throws. */
+export interface EngineLog {
+  warn(fields: LogFields & { readonly event: string }, message: string): void
 }

@@ -30,6 +30,18 @@ export function pausedLink<Link extends Pausable>(link: Link, by: LinkPause['by'
  */
 export const outboxPauseKey: Uint8Array = utf8('+outbox\0')
 
+/** The key prefix of the internal topics that serve as outboxes, which hold events that wait to be relayed. */
+export const OUTBOX_SEQUENCES = '+topic\0+'
+
+/**
+ * The key of the row that a store writes when it finds that it is a copy. It stays until an operator resumes the store.
+ * Every user may read keys with the `+session` prefix.
+ */
+export const restoredKey: Uint8Array = utf8('+session\0restored')
+
+export const RESTORED_WARNING =
+  'this store was restored, copied or renamed. Its versions and fencing tokens have jumped ahead, and it leaves the outbox and the two-phase transactions of its original alone. If it replaces the original, run dure outbox resume'
+
 /** Key of the row that holds the ID prefix of this store's two-phase transactions. */
 export const TWO_PHASE_NAME = '+two-phase\0store'
 

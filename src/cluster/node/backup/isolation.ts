@@ -3,6 +3,7 @@ import {
   INHERITED_TWO_PHASE_NAMES,
   LINKS,
   type LinkPause,
+  OUTBOX_SEQUENCES,
   outboxPauseKey,
   pausedLink,
   TWO_PHASE_NAME,
@@ -32,8 +33,6 @@ export interface Paused {
  */
 export type Purpose = 'copy' | 'restore'
 
-/** The key prefix of the internal topics that serve as outboxes, which hold events that wait to be relayed. */
-const OUTBOX_SEQUENCES = '+topic\0+'
 /**
  * The key prefixes of rows that are not restored. Service registrations are dropped, so that clients of the restored
  * cluster do not call service instances that belong to the original cluster.

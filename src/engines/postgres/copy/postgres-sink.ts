@@ -67,6 +67,7 @@ export class PostgresSink {
     await migrate(session.run, this.#schemaName).catch((cause: unknown) => {
       throw serverError(session.name, cause)
     })
+    await session.query(`select ${schema}.check_origin()`)
     await this.#locked(async () => {
       await this.#requireEmpty()
       const [state] = await session.query(`select history, commits from ${schema}.state`)

@@ -1,9 +1,10 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 import { isReservedSql } from './change-marks.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
- * Returns the part of the SQL function `apply` that runs a claim once its comparisons have passed. A claim selects
+ * Returns the part of the SQL function `apply_requests` that runs a claim once its comparisons have passed. A claim selects
  * rows, such as due jobs, and moves them to new keys; if it finds none, it writes nothing. The variable `result` gets
  * only row counts, because it is stored for retries and should stay small.
  */
@@ -70,20 +71,25 @@ export const claimSql = (schema: string): string => `
       end;`
 
 /**
- * A fragment of the SQL function `submit`. For each claim in `result` that moved rows, it adds the field `moved` to the
- * response: the old key and the new value of each row, in hexadecimal and separated by commas. The rows are read from
+ * Returns the SQL function that adds the field `moved` to the response of each claim in `result` that moved
+ * rows: the old key and the new value of each row, in hexadecimal and separated by commas. The rows are read from
  * the change feed, so that they are also available when a batch is resent.
  */
 export const movedRowsSql = (schema: string): string => `
-    answers := result->'answers';
-    if answers @? '$[*].counts' then
-      for i in 0 .. jsonb_array_length(answers) - 1 loop
-        continue when not (answers->i ? 'counts' and answers->i->'version' <> '0');
-        result := jsonb_set(result, array['answers', i::text, 'moved'], to_jsonb(array_to_string(array(
-          select encode(coalesce(value, key), 'hex') from ${schema}.change
-          where commit = (answers->i->'version')::bigint
-            -- Change marks follow the moved rows.
-            and ordinal <= (select 2 * sum(moved::int) from jsonb_array_elements_text(answers->i->'counts') as moved)
-          order by ordinal), ',')));
-      end loop;
-    end if;`
+create or replace function ${schema}.with_moved_rows(result jsonb) returns jsonb language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  answers constant jsonb := result->'answers';
+begin
+  if not jsonb_path_exists(result, '$.answers[*].counts') then return result; end if;
+  for i in 0 .. jsonb_array_length(answers) - 1 loop
+    continue when answers->i->'counts' is null or answers->i->'version' = '0';
+    result := jsonb_set(result, array['answers', i::text, 'moved'], to_jsonb(array_to_string(array(
+      select encode(coalesce(value, key), 'hex') from ${schema}.change
+      where commit = (answers->i->'version')::bigint
+        -- Change marks follow the moved rows.
+        and ordinal <= (select 2 * sum(moved::int) from jsonb_array_elements_text(answers->i->'counts') as moved)
+      order by ordinal), ',')));
+  end loop;
+  return result;
+end
+$function$;`

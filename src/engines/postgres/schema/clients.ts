@@ -1,3 +1,6 @@
+import { drainedSql } from './staging.ts'
+import { indexSql } from './tables.ts'
+
 /**
  * How long a client's registration of a watched key range lasts. If it is not renewed in time, the client is presumed
  * dead.
@@ -13,6 +16,11 @@ export const STAGED_NOTIFICATION = 'staged'
  * Each renews its role when half of this time has passed.
  */
 const TERM_MS = 3_000
+/**
+ * The head start of the expirer, which is the client responsible for removing expired rows. Any other client removes a
+ * row only once it has been expired for this long.
+ */
+export const EXPIRY_GRACE_MS = 250
 /**
  * Turns off synchronous commit for one transaction. Without this, even a transaction that writes only unlogged tables
  * can wait for synchronous replicas, because reading a page may prune it, which writes to the WAL.
@@ -36,7 +44,7 @@ create unlogged table if not exists ${schema}.watcher (
   due timestamptz not null,
   primary key (channel, id)
 );
-create index if not exists watcher_prefix on ${schema}.watcher (prefix);
+${indexSql(schema, 'watcher_prefix', 'watcher (prefix)')}
 
 -- Rank 0 is the expirer, and rank 1 its standby.
 create unlogged table if not exists ${schema}.expirer (rank int primary key, client uuid not null, due timestamptz not null);
@@ -66,6 +74,7 @@ end
 $function$;
 
 -- Renews the caller's term or takes a vacant one. Returns its rank, if any, and the time until the next row expires.
+-- A null caller takes no rank. A staged row counts as overdue, because the client that staged it may have died.
 create or replace function ${schema}.poll_expiry(caller uuid, out own_rank int, out left_ms float8)
 language plpgsql set enable_seqscan = off set jit = off as $function$
 declare
@@ -78,7 +87,7 @@ begin
   select rank, due into own_rank, own_due from ${schema}.expirer where rank >= 0 and client = caller order by rank limit 1;
   select min(wanted) into vacant from generate_series(0, coalesce(own_rank, 2) - 1) as wanted
     where not exists (select from ${schema}.expirer where rank = wanted and due > now());
-  if vacant is not null then
+  if vacant is not null and caller is not null then
     insert into ${schema}.expirer as held values (vacant, caller, now() + term)
       on conflict (rank) do update set client = caller, due = excluded.due where held.due <= now();
     if found then
@@ -89,6 +98,9 @@ begin
     update ${schema}.expirer set due = now() + term where rank = own_rank and client = caller;
   end if;
   next_due := least((select min(due) from ${schema}.lease), (select min(due) from ${schema}.entry));
+  if exists (select from ${schema}.staged where id > ${drainedSql(schema)}) then
+    next_due := least(next_due, clock_timestamp() - interval '${EXPIRY_GRACE_MS} milliseconds');
+  end if;
   left_ms := 1000 * (extract(epoch from next_due) - extract(epoch from clock_timestamp()));
 end
 $function$;

@@ -2,6 +2,8 @@
 
 /** Maximum number of rows that one commit removes from one table, so that a backlog never holds the lock for long. */
 export const REMOVED_ROWS_MAX = 5_000
+/** A client that finds its rows of an older round removed resends its batch. */
+const ROUNDS_KEPT = 1_000
 
 /**
  * Returns SQL that removes expired leases with all their keys, and the expired entries, oldest first. The removal is
@@ -28,6 +30,7 @@ export const expireSql = (schema: string): string => `
  * then records that the clean-up is done.
  */
 export const cleanUpSql = (schema: string): string => {
+  const oldRound = `pg_sequence_last_value('${schema}.round') - ${ROUNDS_KEPT}`
   const remove = (table: string, condition: string): string => `
       delete from ${schema}.${table} where ctid = any(array(select ctid from ${schema}.${table} where ${condition} limit rows_max));
       get diagnostics removed = row_count;
@@ -46,6 +49,10 @@ export const cleanUpSql = (schema: string): string => {
       ${remove('change', 'commit <= horizon')}
       ${remove('answer', 'due < now_at')}
       ${remove('client', "at < now_at - interval '1 day'")}
+      ${remove('last_batch', "at < now_at - interval '1 day'")}
+      -- The batches and replies of clients that died while they waited.
+      ${remove('inbox', `round < ${oldRound}`)}
+      ${remove('reply', `round < ${oldRound}`)}
       if is_complete then insert into ${schema}.moment values (at_commit, now_at); end if;
     end;
   end if;`

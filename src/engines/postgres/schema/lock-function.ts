@@ -1,12 +1,24 @@
 /** The key of the advisory lock that orders all commits of a schema. `name` is the schema's name as a string literal. */
 export const lockKeySql = (name: string): string => `hashtextextended('dure ' || ${name}, 0)`
 
+/** An SQL condition that is true if the transaction's snapshot may be older than its wait for the lock. */
+export const isStaleSnapshotPossibleSql =
+  "(current_setting('transaction_isolation') in ('repeatable read', 'serializable'))"
+
+/** The session's `statement_timeout` as an interval, or null if it has none. */
+export const STATEMENT_TIMEOUT_SQL = "nullif(current_setting('statement_timeout'), '0')::interval"
+
 /**
- * `acquire_lock(wait_ms)` takes the store's lock until the transaction ends, and returns null. If the wait times out, it
- * returns a description of the session that holds the lock, and the transaction stays usable.
+ * `wait_for_lock(wait_ms, is_shared)` takes the store's lock until the transaction ends, and returns null. If the wait times
+ * out, it returns a description of the session that holds the lock, and the transaction stays usable.
  */
 export const lockFunctionSql = (schema: string, name: string): string => `
-create or replace function ${schema}.acquire_lock(wait_ms int) returns text language plpgsql
+-- Shortens a wait so that half of statement_timeout remains for the work that follows it.
+create or replace function ${schema}.bounded_wait_ms(wait_ms int) returns int language sql as $function$
+  select greatest(1, least(wait_ms, 1000 * extract(epoch from statement_timestamp() + ${STATEMENT_TIMEOUT_SQL} / 2 - clock_timestamp())))::int
+$function$;
+
+create or replace function ${schema}.wait_for_lock(wait_ms int, is_shared boolean) returns text language plpgsql
 -- This clause restores the caller's setting when the function returns.
 set lock_timeout = 0
 as $function$
@@ -14,10 +26,12 @@ declare
   lock_key constant bigint := ${lockKeySql(name)};
   holder text;
 begin
-  if pg_try_advisory_xact_lock(lock_key) then return null; end if;
+  if (case when is_shared then pg_try_advisory_xact_lock_shared(lock_key) else pg_try_advisory_xact_lock(lock_key) end) then
+    return null;
+  end if;
   perform set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
   begin
-    perform pg_advisory_xact_lock(lock_key);
+    if is_shared then perform pg_advisory_xact_lock_shared(lock_key); else perform pg_advisory_xact_lock(lock_key); end if;
     return null;
   exception when lock_not_available then
     -- Otherwise a transaction would see the sessions as they were when it first looked.
@@ -32,7 +46,8 @@ begin
     from pg_locks as held left join pg_stat_activity as activity on activity.pid = held.pid
     where held.locktype = 'advisory' and held.granted and held.objsubid = 1
       and held.database = (select oid from pg_database where datname = current_database())
-      and (held.classid::bigint << 32 | held.objid::bigint) = lock_key and held.mode = 'ExclusiveLock';
+      and (held.classid::bigint << 32 | held.objid::bigint) = lock_key
+    order by activity.xact_start nulls first limit 1;
   return coalesce(holder, 'other sessions in turn');
 end
 $function$;

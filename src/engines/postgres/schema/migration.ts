@@ -1,4 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { grantsSql } from './grants.ts'
+import { isRenamedSql } from './origin.ts'
 import { REVISION, schemaSql } from './schema-sql.ts'
 
 /** Runs SQL. Without bind parameters (`values`), `text` can hold several statements, which run in one transaction. */
@@ -29,7 +31,7 @@ const revisionSql = (name: string): string => `case when to_regclass('"${name}".
  * that the migration yields in a deadlock.
  */
 const lockSql = (name: string, commitLockMs: number, tableLockMs: number): string =>
-  `set local lock_timeout = ${commitLockMs};
+  `set local statement_timeout = 0; set local lock_timeout = ${commitLockMs};
 do $lock$ declare target regclass; begin
   for target in select oid from pg_class where relnamespace = to_regnamespace('"${name}"') and relkind = 'r' order by oid loop
     execute format('lock table %s in share update exclusive mode', target);
@@ -46,43 +48,39 @@ ${lockSql(name, 10_000, 500)}
 ${schemaSql(`"${name}"`, `'${name}'`)}${role === undefined ? '' : grantsSql(name, role)}`
 
 /**
- * Returns the GRANT statements for a role that uses the store without owning its schema. They also cover tables that
- * later migrations add.
- */
-export function grantsSql(name: string, role: string): string {
-  const [schema, to] = [`"${name}"`, `to "${role.replaceAll('"', '""')}"`]
-  const privileges = {
-    tables: 'select, insert, update, delete',
-    sequences: 'usage, update',
-    functions: 'execute',
-  }
-  const grants = Object.entries(privileges).map(
-    ([objects, list]) => `grant ${list} on all ${objects} in schema ${schema} ${to};
-alter default privileges in schema ${schema} grant ${list} on ${objects} ${to};`,
-  )
-  return `\ngrant usage on schema ${schema} ${to};\n${grants.join('\n')}\n`
-}
-
-/**
  * Creates or upgrades the schema if necessary, and returns the revision that it found. If another session holds a lock
  * that it needs, it throws a transient error that names the session.
  */
 export async function migrate(run: RunSql, name: string): Promise<number> {
-  const [row] = await run(`select ${revisionSql(name)} as revision`).catch((error: unknown) => {
-    throw explainPrivileges(error, name)
-  })
+  const isRenamed = isRenamedSql(`"${name}"`)
+  const [row] = await run(`select ${revisionSql(name)} as revision, ${isRenamed} as is_renamed`).catch(
+    (error: unknown) => {
+      throw explainPrivileges(error, name)
+    },
+  )
   const found = Number(row!.revision)
-  if (found >= REVISION) return found
+  if (found >= REVISION && !row!.is_renamed) return found
+  if (found > REVISION) {
+    const problem = `the schema "${name}" was renamed, and its functions still use the old name`
+    throw new DureError(
+      'data-directory',
+      `${problem}: open it once with the newer release of Dure that created it`,
+    )
+  }
   // The revision is read again under the lock, because another process may have migrated in the meantime.
   const text = `set transaction isolation level read committed; ${lockSql(name, 1_500, 100)}
     do $migration$ begin
-      if (${revisionSql(name)}) < ${REVISION} then execute $script$${schemaSql(`"${name}"`, `'${name}'`)}$script$; end if;
+      if (${revisionSql(name)}) < ${REVISION} or ${isRenamed} then execute $script$${schemaSql(`"${name}"`, `'${name}'`)}$script$; end if;
     end $migration$`
   try {
     await run(text)
     return found
   } catch (cause) {
-    const state = found === 0 ? 'is missing' : `has revision ${found}, and this release needs ${REVISION}`
+    const state = row!.is_renamed
+      ? 'was renamed'
+      : found === 0
+        ? 'is missing'
+        : `has revision ${found}, and this release needs ${REVISION}`
     if (codeOf(cause) === LOCK_NOT_AVAILABLE) {
       const message = `the schema "${name}" ${state}, and the migration is waiting for ${await findBlocker(run, name)}`
       throw Object.assign(new Error(message, { cause }), { code: LOCK_NOT_AVAILABLE })

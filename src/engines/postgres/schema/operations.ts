@@ -1,4 +1,4 @@
-// Fragments of the SQL function `apply`, which evaluate the commit held in the variable `request`. Short lists of
+// Fragments of the SQL function `apply_requests`, which evaluate the commit held in the variable `request`. Short lists of
 // comparisons or operations are handled row by row, because a set-based statement has a higher start-up cost.
 
 const SET_BASED_COMPARISONS_MIN = 3
@@ -49,7 +49,7 @@ export const compareSql = (schema: string): string => `
  */
 export const operationsSql = (schema: string): string => `
       parts := request->'operations';
-      has_numbers := parts @? '$[*].count';
+      has_numbers := jsonb_path_exists(parts, '$[*].count');
       if jsonb_array_length(parts) >= ${SET_BASED_OPERATIONS_MIN} and not has_numbers then
         ${setBasedSql(schema)}
       else

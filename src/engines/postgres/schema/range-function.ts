@@ -1,4 +1,5 @@
 import { PLAN_SETTINGS } from './plan-settings.ts'
+import { drainedSql } from './staging.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
@@ -14,7 +15,7 @@ ${PLAN_SETTINGS}
 as $function$
 #variable_conflict use_column
 declare
-  has_staged constant boolean := ${schema}.leads() and exists (select from ${schema}.staged where id > 0);
+  has_staged constant boolean := ${schema}.leads() and exists (select from ${schema}.staged where id > ${drainedSql(schema)});
   wanted jsonb;
   low bytea;
   high bytea;

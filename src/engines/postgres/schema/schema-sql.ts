@@ -1,8 +1,15 @@
 import { addJobFunctionSql } from './add-job-function.ts'
 import { clientsSql } from './clients.ts'
 import { commitFunctionSql } from './commit-function.ts'
+import { fenceSql } from './fence.ts'
+import { inheritGrantsSql } from './grants.ts'
+import { groupCommitSql, groupCommitTablesSql } from './group-commit.ts'
 import { idempotencyNameSql } from './idempotency-name.ts'
+import { lockFunctionSql } from './lock-function.ts'
+import { originSql } from './origin.ts'
 import { rangeFunctionSql } from './range-function.ts'
+import { stagingSql } from './staging.ts'
+import { submitFunctionSql } from './submit-function.ts'
 import { tablesSql } from './tables.ts'
 import { timelineSql } from './timeline.ts'
 
@@ -12,7 +19,7 @@ export const FORMAT = 1
  * The revision of the tables and functions, stored as the comment of the SQL function `commit`. Increment it in each
  * release that changes them.
  */
-export const REVISION = 6
+export const REVISION = 7
 
 /**
  * Returns the idempotent SQL that creates or upgrades all of Dure's database objects. The schema's name is passed
@@ -24,12 +31,22 @@ do $schema$ begin
   if to_regnamespace('${schema}') is null then create schema ${schema}; end if;
 end $schema$;
 
-${tablesSql(schema, FORMAT)}
+${tablesSql(schema)}
 ${idempotencyNameSql(schema)}
 ${timelineSql(schema, name)}
+${originSql(schema, name, FORMAT)}
+${lockFunctionSql(schema, name)}
 ${clientsSql(schema, name)}
-${commitFunctionSql(schema, name)}
+${stagingSql(schema)}
+${fenceSql(schema)}
+${groupCommitTablesSql(schema)}
+${commitFunctionSql(schema)}
+${submitFunctionSql(schema, name)}
+${groupCommitSql(schema, name)}
 ${rangeFunctionSql(schema)}
 ${addJobFunctionSql(schema)}
+${inheritGrantsSql(schema)}
+-- A logical replica gets its rows from the publisher.
+select ${schema}.check_origin() and ${schema}.enter_timeline() where not ${schema}.is_subscriber();
 comment on function ${schema}.commit is '${REVISION}';
 `

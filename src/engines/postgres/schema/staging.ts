@@ -1,4 +1,4 @@
-import { FORBID_PREPARE_SQL } from './lock-function.ts'
+import { isStaleSnapshotPossibleSql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 
 /**
@@ -6,19 +6,20 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
  * so does each 4 KiB of data. The write lock is released between steps.
  */
 const DRAIN_COST_MAX = 2_000
-/**
- * The custom SQLSTATE for a lost claim. For example, a job handler's COMMIT fails with it if the worker no longer owns
- * the job.
- */
-const CLAIM_LOST = 'DU001'
+/** The `cost` that marks a staged row as a confirmation whose claims were checked at its COMMIT. */
+export const CONFIRMATION_COST = 0
+/** How many deleted rows of `staged` a scan may step over before the watermark in `drained` advances. */
+const UNDRAINED_IDS_MAX = 16
 
-/**
- * Returns SQL that ensures that staged writes get applied even if the application dies right after its COMMIT. It
- * inserts a lease that has already expired. Any client's poll for expired rows then calls the commit function, which
- * first applies the staged writes. This works with clients of earlier releases too.
- */
-export const requestDrainSql = (schema: string): string =>
-  `insert into ${schema}.lease (ttl, due) values ('0', clock_timestamp());`
+/** The options of a table whose rows are deleted soon after they were inserted. */
+export const HIGH_CHURN_OPTIONS =
+  'autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000, vacuum_truncate = false'
+/** The errors that a request's data can cause. Any other error is the server's. */
+export const DATA_ERRORS = 'data_exception or integrity_constraint_violation or program_limit_exceeded'
+
+/** The id up to which `staged` has no rows, and never will. Scans start there, because an old snapshot keeps deleted rows. */
+export const drainedSql = (schema: string): string =>
+  `coalesce((select id from ${schema}.drained order by xid desc limit 1), 0)`
 
 /** The tables and functions that let an application's transaction write without the store's lock; see DESIGN.md. */
 export const stagingSql = (schema: string): string => `
@@ -28,7 +29,7 @@ create table if not exists ${schema}.staged (
   cost int not null,
   keys bytea[] not null,
   requests jsonb not null
-) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000, vacuum_truncate = false);
+) with (${HIGH_CHURN_OPTIONS});
 
 -- Staged requests that could not be applied. They stay until an operator deletes them.
 create table if not exists ${schema}.staged_failure (
@@ -38,21 +39,50 @@ create table if not exists ${schema}.staged_failure (
   at timestamptz not null
 );
 
--- Requests that are applied during the application's COMMIT. A row never outlives its transaction.
-create table if not exists ${schema}.fence (
-  id bigint generated always as identity primary key,
-  request jsonb not null,
-  wait_ms int not null
-) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000, vacuum_truncate = false);
+-- id is the watermark. Every transaction that has taken an id up to next_id is older than xid.
+create unlogged table if not exists ${schema}.drained (xid xid8 primary key, id bigint not null, next_id bigint not null);
+
+-- The caller holds the lock.
+create or replace function ${schema}.advance_drained() returns void language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  last_id constant bigint := pg_sequence_last_value('${schema}.staged_id_seq');
+  mark ${schema}.drained;
+begin
+  -- This transaction's id must be assigned after last_id was read.
+  if last_id is null or pg_current_xact_id_if_assigned() is not null or ${isStaleSnapshotPossibleSql} then return; end if;
+  select * into mark from ${schema}.drained order by xid desc limit 1;
+  if last_id <= coalesce(mark.id, 0) + ${UNDRAINED_IDS_MAX} or mark.xid >= pg_snapshot_xmin(pg_current_snapshot()) then return; end if;
+  insert into ${schema}.drained values (
+    pg_current_xact_id(), least(coalesce(mark.next_id, 0), (select min(id) - 1 from ${schema}.staged where id > mark.id)), last_id);
+  delete from ${schema}.drained where xid = mark.xid;
+end
+$function$;
+
+-- Clients before 0.3.0 poll only for expired rows. If they are the only ones that run, an expired lease makes them drain.
+create or replace function ${schema}.request_drain() returns void language plpgsql ${PLAN_SETTINGS} as $function$
+begin
+  -- These reads could abort a serializable transaction.
+  if current_setting('transaction_isolation') <> 'serializable' then
+    if exists (select from ${schema}.expirer where rank >= 0 and due > now()) or not exists (select from ${schema}.lease where due > now()) then
+      return;
+    end if;
+  end if;
+  insert into ${schema}.lease (ttl, due) values ('0', clock_timestamp());
+end
+$function$;
 
 -- Runs in the application's transaction. Returns false, and stages nothing, if a comparison of the fence fails already.
 create or replace function ${schema}.stage(new_requests jsonb, fence_request jsonb, lock_wait_ms int)
 returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
 begin
+  -- The watermark relies on a transaction having its own id before it takes that of a row.
+  perform pg_current_xact_id();
   if fence_request <> 'null' then
     if exists (
       select from jsonb_array_elements(fence_request->'compare') as part where (part->>1)::bigint <>
         coalesce((select version from ${schema}.entry where key = decode(part->>0, 'base64')), 0)
+        -- This read would make concurrent serializable confirmations abort each other. Their COMMIT checks it.
+        or (not ${isStaleSnapshotPossibleSql} and exists (select from ${schema}.reserved where key = decode(part->>0, 'base64')))
     ) then
       return false;
     end if;
@@ -62,68 +92,48 @@ begin
     insert into ${schema}.staged (cost, keys, requests)
       select count(*) + pg_column_size(new_requests) / 4096, array_agg(decode(operation->>'key', 'base64')), new_requests
       from jsonb_array_elements(new_requests) as request, jsonb_array_elements(request->'operations') as operation;
-    ${requestDrainSql(schema)}
+    perform ${schema}.request_drain();
   end if;
   return true;
 end
 $function$;
 
-create or replace function ${schema}.apply_fence() returns trigger language plpgsql ${PLAN_SETTINGS} as $function$
-declare
-  holder constant text := ${schema}.acquire_lock(new.wait_ms);
-begin
-  if holder is not null then
-    raise lock_not_available using message = format(
-      'Dure could not check a claim within %s ms, because the store''s write lock is held by %s', new.wait_ms, holder);
-  end if;
-  ${FORBID_PREPARE_SQL}
-  if ${schema}.apply(null, 0, jsonb_build_array(new.request))->0->'committed' is distinct from 'true' then
-    raise sqlstate '${CLAIM_LOST}' using message =
-      'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now';
-  end if;
-  delete from ${schema}.fence where id = new.id;
-  return null;
-end
-$function$;
-
-do $trigger$ begin
-  if not exists (select from pg_trigger where tgrelid = '${schema}.fence'::regclass and tgname = 'dure_fence') then
-    create constraint trigger dure_fence after insert on ${schema}.fence
-      initially deferred for each row execute function ${schema}.apply_fence();
-    -- Otherwise session_replication_role = replica would skip the check.
-    alter table ${schema}.fence enable always trigger dure_fence;
-  end if;
-end $trigger$;
-
--- Applies the oldest staged rows up to an id, and returns whether more of them remain. The caller holds the lock.
--- Rows are deleted, and no position is kept, because a row with a smaller id may commit later.
+-- Applies all staged confirmations, and then the oldest other rows up to an id. Returns whether more of those remain.
+-- The caller holds the lock. A confirmation comes first because nothing may change its keys after they were checked.
 create or replace function ${schema}.drain(up_to bigint) returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
 declare
-  ids bigint[];
+  after constant bigint := ${drainedSql(schema)};
+  confirmations constant bigint[] := array(select id from ${schema}.staged where id > after and cost = ${CONFIRMATION_COST} order by id);
+  ids constant bigint[] := confirmations || array(
+    select id from (
+      select id, sum(cost) over (order by id) - cost as cost_before from (
+        select id, cost from ${schema}.staged where id > after and id <= up_to and cost <> ${CONFIRMATION_COST} order by id limit ${DRAIN_COST_MAX}
+      ) as oldest
+    ) as summed where cost_before < ${DRAIN_COST_MAX} order by id);
   one record;
 begin
-  select array_agg(id) into ids from (
-    select id, sum(cost) over (order by id) - cost as cost_before
-      from (select id, cost from ${schema}.staged where id <= up_to order by id limit ${DRAIN_COST_MAX}) as oldest
-  ) as summed where cost_before < ${DRAIN_COST_MAX};
+  if ids = '{}' then return false; end if;
+  if confirmations <> '{}' then
+    delete from ${schema}.reserved where key = any(array(select unnest(keys) from ${schema}.staged where id = any(confirmations)));
+  end if;
   -- Only errors that the data causes are caught. Any other error fails the caller, and leaves the rows staged.
   begin
-    perform ${schema}.apply(null, 0, (
-      select coalesce(jsonb_agg(request order by id, ordinal), '[]')
+    perform ${schema}.apply_requests((
+      select jsonb_agg(request order by cost <> ${CONFIRMATION_COST}, id, ordinal)
       from ${schema}.staged, jsonb_array_elements(requests) with ordinality as each (request, ordinal) where id = any(ids)
     ));
-  exception when data_exception or integrity_constraint_violation or program_limit_exceeded then
-    for one in select id, requests from ${schema}.staged where id = any(ids) order by id loop
+  exception when ${DATA_ERRORS} then
+    for one in select id, requests from ${schema}.staged where id = any(ids) order by cost <> ${CONFIRMATION_COST}, id loop
       begin
-        perform ${schema}.apply(null, 0, one.requests);
-      exception when data_exception or integrity_constraint_violation or program_limit_exceeded then
+        perform ${schema}.apply_requests(one.requests);
+      exception when ${DATA_ERRORS} then
         insert into ${schema}.staged_failure values (one.id, one.requests, sqlerrm, now());
         raise warning 'Dure could not apply a staged write, and moved it to row % of ${schema}.staged_failure: %', one.id, sqlerrm;
       end;
     end loop;
   end;
   delete from ${schema}.staged where id = any(ids);
-  return exists (select from ${schema}.staged where id <= up_to);
+  return exists (select from ${schema}.staged where id > after and id <= up_to);
 end
 $function$;
 
@@ -134,7 +144,7 @@ returns boolean language plpgsql stable ${PLAN_SETTINGS} as $function$
 begin
   return exists (
     select from ${schema}.staged, unnest(keys) as key
-    where id > 0 and key || decode('ff', 'hex') >= low and (high is null or key < high)
+    where id > ${drainedSql(schema)} and key || decode('ff', 'hex') >= low and (high is null or key < high)
   );
 end
 $function$;
@@ -142,9 +152,9 @@ $function$;
 create or replace function ${schema}.staged_keys(wanted bytea[])
 returns setof bytea language plpgsql stable ${PLAN_SETTINGS} as $function$
 begin
-  if not exists (select from ${schema}.staged where id > 0) then return; end if;
+  if not exists (select from ${schema}.staged where id > ${drainedSql(schema)}) then return; end if;
   return query select distinct one from ${schema}.staged, unnest(keys) as key, unnest(wanted) as one
-    where id > 0 and one between key and key || decode('ff', 'hex');
+    where id > ${drainedSql(schema)} and one between key and key || decode('ff', 'hex');
 end
 $function$;
 `

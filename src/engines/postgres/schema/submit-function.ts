@@ -1,45 +1,124 @@
 import { movedRowsSql } from './claim.ts'
 import { FORBID_PREPARE_SQL, lockKeySql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
-import { requestDrainSql } from './staging.ts'
+import { DATA_ERRORS, drainedSql } from './staging.ts'
 
 /**
- * Returns the SQL that creates the functions which clients call to commit. The schema's name is passed twice: as a
- * quoted identifier (`schema`) and as a string literal (`name`).
+ * Returns the SQL that creates the functions which commit the batches of clients. The schema's name is passed twice: as
+ * a quoted identifier (`schema`) and as a string literal (`name`).
  */
 export const submitFunctionSql = (schema: string, name: string): string => `
--- Takes the lock, drains the staged rows, and applies a batch. The result has one of these fields:
+-- Applies batches of different clients, each at most once, and returns the responses to each. The caller holds the lock.
+-- A batch in an application's transaction has no client, and is never resent.
+create or replace function ${schema}.apply_batches(batches ${schema}.inbox[]) returns jsonb[] language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  one ${schema}.inbox;
+  recorded ${schema}.last_batch;
+  recorded_batches bigint[];
+  -- For each new batch, where its requests begin in all_requests.
+  starts int[];
+  all_requests jsonb := '[]';
+  all_answers jsonb;
+  answers jsonb[];
+begin
+  for i in 1 .. cardinality(batches) loop
+    one := batches[i];
+    answers[i] := '[]';
+    continue when one.requests = '[]';
+    select * into recorded from ${schema}.last_batch where id = one.client order by batch desc limit 1;
+    if not found then
+      with earlier as (delete from ${schema}.client where id = one.client returning *)
+      insert into ${schema}.last_batch select * from earlier returning * into recorded;
+    end if;
+    if recorded.batch = one.batch then
+      -- The first attempt may have ended before a synchronous replica had it. Only a transaction that writes waits for replicas.
+      update ${schema}.last_batch set at = clock_timestamp() where id = one.client and batch = one.batch;
+      answers[i] := recorded.results;
+    elsif recorded.batch > one.batch then
+      -- A delayed duplicate of an older batch. No caller waits for it.
+      answers[i] := null;
+    else
+      recorded_batches[i] := recorded.batch;
+      starts[i] := jsonb_array_length(all_requests);
+      all_requests := all_requests || one.requests;
+    end if;
+  end loop;
+  all_answers := ${schema}.apply_requests(all_requests);
+  for i in 1 .. cardinality(batches) loop
+    continue when starts[i] is null;
+    one := batches[i];
+    answers[i] := jsonb_path_query_array(all_answers, '$[$first to $last]',
+      jsonb_build_object('first', starts[i], 'last', starts[i] + jsonb_array_length(one.requests) - 1));
+    -- Without must_record, a batch of claims that have moved nothing need not be recorded.
+    continue when one.client is null or not (one.must_record or jsonb_path_match(answers[i], '$[*].version > 0'));
+    update ${schema}.last_batch set batch = one.batch, results = answers[i], at = clock_timestamp()
+      where id = one.client and batch = recorded_batches[i];
+    if not found then insert into ${schema}.last_batch values (one.client, one.batch, answers[i], clock_timestamp()); end if;
+  end loop;
+  return answers;
+end
+$function$;
+
+-- Takes the lock, drains the staged rows, and applies a batch with the others of its round, if it has one.
+-- The result has one of these fields:
 --   holder   The lock was not acquired within wait_ms. Nothing was written.
 --   backlog  Part of a long backlog was drained, and the batch was not applied. Call again with this value as up_to.
 --   answers  The batch was applied.
--- client_id is null inside an application's transaction.
-create or replace function ${schema}.submit(
-  client_id uuid, batch_number bigint, batch jsonb, wait_ms int, up_to bigint, must_record boolean default true)
-returns jsonb language plpgsql
-${PLAN_SETTINGS}
-as $function$
+create or replace function ${schema}.serve(own ${schema}.inbox, wait_ms int, up_to bigint, out result jsonb, out replies ${schema}.reply[])
+language plpgsql ${PLAN_SETTINGS} as $function$
 declare
-  holder constant text := ${schema}.acquire_lock(wait_ms);
-  result jsonb := '{}';
-  answers jsonb;
+  holder constant text := ${schema}.wait_for_lock(${schema}.bounded_wait_ms(wait_ms), false);
+  others ${schema}.inbox[];
+  answers jsonb[];
 begin
-  if holder is not null then return jsonb_build_object('holder', holder); end if;
-  if client_id is null then ${FORBID_PREPARE_SQL} end if;
+  -- This precedes the drain, so every client of the round has called before the drain begins.
+  if own.round is not null then perform ${schema}.close_round(own.round); end if;
+  if holder is not null then
+    result := jsonb_build_object('holder', holder);
+    return;
+  end if;
+  if own.client is null then ${FORBID_PREPARE_SQL} else perform ${schema}.advance_drained(); end if;
+  result := '{}';
   -- Rows that are staged later need not precede the batch. Waiting for them too could starve it.
-  if up_to is null then select max(id) into up_to from ${schema}.staged; end if;
+  if up_to is null then select max(id) into up_to from ${schema}.staged where id > ${drainedSql(schema)}; end if;
   if up_to is not null then
     if ${schema}.drain(up_to) then result := jsonb_build_object('backlog', up_to); end if;
     result := result || jsonb_build_object('failures', array(
-      select format('row %s: %s', id, error) from ${schema}.staged_failure where id <= up_to and at = now()));
+      select format('row %s: %s', id, error) from ${schema}.staged_failure where id > 0 and at = now()));
   end if;
-  if not result ? 'backlog' then
-    result := result || jsonb_build_object('answers',
-      case when up_to is not null and batch = '[]' then '[]' else ${schema}.apply(client_id, batch_number, batch, must_record) end);
-    ${movedRowsSql(schema)}
+  if result->'backlog' is null then
+    if own.round is not null and exists (select from ${schema}.inbox where round = own.round) then
+      begin
+        others := ${schema}.take_batches(own.round, own.client);
+        answers := ${schema}.apply_batches(own || others);
+        replies := nullif(array(
+          select (round, ticket, answers[place + 1])::${schema}.reply
+          from unnest(others) with ordinality as other (round, ticket, client, batch, requests, must_record, place)), '{}');
+      exception when ${DATA_ERRORS} then
+        -- A bad batch must fail only its own sender. The others stay in the inbox, and their senders withdraw them.
+        answers := null;
+      end;
+    end if;
+    if answers is null then
+      answers := case when up_to is not null and own.requests = '[]' then array['[]'::jsonb] else ${schema}.apply_batches(array[own]) end;
+    end if;
+    result := result || jsonb_build_object('answers', answers[1]);
   end if;
   -- Expiry may have removed the drain request of a row that remains.
-  if exists (select from ${schema}.staged where id > 0) then ${requestDrainSql(schema)} end if;
-  return result;
+  if up_to is not null and exists (select from ${schema}.staged where id > ${drainedSql(schema)}) then
+    perform ${schema}.request_drain();
+  end if;
+end
+$function$;
+
+${movedRowsSql(schema)}
+
+-- Commits in the caller's transaction: that of an application, in which client_id is null, or of a client of 0.3.0.
+create or replace function ${schema}.submit(
+  client_id uuid, batch_number bigint, batch jsonb, wait_ms int, up_to bigint, must_record boolean default true)
+returns jsonb language plpgsql as $function$
+begin
+  return ${schema}.with_moved_rows((${schema}.serve((null, null, client_id, batch_number, batch, must_record), wait_ms, up_to)).result);
 end
 $function$;
 
@@ -52,9 +131,18 @@ begin
   perform pg_advisory_xact_lock(${lockKeySql(name)});
   loop
     result := ${schema}.submit(client_id, batch_number, requests, 0, (result->>'backlog')::bigint);
-    exit when result ? 'answers';
+    exit when result->'answers' is not null;
   end loop;
   return nullif(result->'answers', 'null');
+end
+$function$;
+
+-- The functions of revision 6 call it, if they were waiting for the lock during the upgrade.
+create or replace function ${schema}.apply(client_id uuid, batch_number bigint, requests jsonb, must_record boolean default true)
+returns jsonb language plpgsql as $function$
+begin
+  perform ${schema}.drain(0);
+  return (${schema}.apply_batches(array[(null, null, client_id, batch_number, requests, must_record)::${schema}.inbox]))[1];
 end
 $function$;
 `

@@ -6,8 +6,17 @@ import { limits } from '../../../ports/key-value/limits.ts'
  */
 export const AFTER_ALL_KEYS = `decode(repeat('ff', ${limits.keyBytesMax + 1}), 'hex')`
 
+/** Creates an index if it is missing. `if not exists` would wait for the table's writers even if the index exists. */
+export const indexSql = (schema: string, name: string, definition: string): string => `do $index$ begin
+  if to_regclass('${schema}.${name}') is null then create index ${name} on ${schema}.${definition}; end if;
+end $index$;`
+
+/** A subquery for the row of `state`, which does not step over the old versions that a long transaction keeps. */
+export const stateSql = (schema: string): string =>
+  `(select * from ${schema}.state order by commits desc limit 1) as state`
+
 /** The tables and indexes of the store. `schema` is a quoted identifier. */
-export const tablesSql = (schema: string, format: number): string => `
+export const tablesSql = (schema: string): string => `
 create table if not exists ${schema}.state (
   format int not null,
   -- Identifies this store. Cursors of another store are rejected.
@@ -15,7 +24,9 @@ create table if not exists ${schema}.state (
   commits bigint not null,
   -- Changes up to this commit are no longer kept.
   compacted bigint not null
-) with (fillfactor = 10);
+);
+-- Each commit moves the row to a higher key, so a lookup of the highest key finds the current version first.
+${indexSql(schema, 'state_commits', 'state (commits)')}
 
 create table if not exists ${schema}.entry (
   key bytea primary key,
@@ -24,15 +35,15 @@ create table if not exists ${schema}.entry (
   due timestamptz,
   lease bigint
 );
-create index if not exists entry_due on ${schema}.entry (due) where due is not null;
-create index if not exists entry_lease on ${schema}.entry (lease) where lease is not null;
+${indexSql(schema, 'entry_due', 'entry (due) where due is not null')}
+${indexSql(schema, 'entry_lease', 'entry (lease) where lease is not null')}
 
 create table if not exists ${schema}.lease (
   id bigint generated always as identity primary key,
   ttl interval not null,
   due timestamptz not null
 );
-create index if not exists lease_due on ${schema}.lease (due);
+${indexSql(schema, 'lease_due', 'lease (due)')}
 
 -- The counters of appends.
 create table if not exists ${schema}.sequence (key bytea primary key, last bigint not null);
@@ -57,15 +68,19 @@ create table if not exists ${schema}.answer (
   due timestamptz not null,
   primary key (name, print)
 );
-create index if not exists answer_due on ${schema}.answer (due);
+${indexSql(schema, 'answer_due', 'answer (due)')}
 
 -- The last batch of each client, so that a retry after a lost response is not applied again.
-create table if not exists ${schema}.client (
-  id uuid primary key,
-  batch bigint not null,
+-- Like that of state, its key ascends.
+create table if not exists ${schema}.last_batch (
+  id uuid,
+  batch bigint,
   results jsonb not null,
-  at timestamptz not null
-) with (fillfactor = 50);
+  at timestamptz not null,
+  primary key (id, batch)
+);
+-- The same for batches before revision 7. The functions of those revisions may still write it during the upgrade.
+create table if not exists ${schema}.client (id uuid primary key, batch bigint not null, results jsonb not null, at timestamptz not null);
 
 -- Each ALTER runs only if it is needed, because it takes a table lock, and because operators may have tuned the options.
 do $tables$ declare target regclass; begin
@@ -75,6 +90,9 @@ do $tables$ declare target regclass; begin
   loop
     execute format('alter table %s replica identity full', target);
   end loop;
+  if (select 'fillfactor=10' = any(reloptions) from pg_class where oid = '${schema}.state'::regclass) then
+    alter table ${schema}.state reset (fillfactor);
+  end if;
   -- Scans of a queue and of the expiry index step over dead rows, and by default these may reach a fifth of the table.
   for target in select oid from pg_class
     where oid in ('${schema}.entry'::regclass, '${schema}.change'::regclass, '${schema}.answer'::regclass)
@@ -83,7 +101,4 @@ do $tables$ declare target regclass; begin
     execute format('alter table %s set (autovacuum_vacuum_scale_factor = 0.02)', target);
   end loop;
 end $tables$;
-
-insert into ${schema}.state
-  select ${format}, gen_random_uuid()::text, 0, 0 where not exists (select from ${schema}.state);
 `

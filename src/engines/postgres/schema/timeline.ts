@@ -1,3 +1,5 @@
+import { isOriginalSql } from './origin.ts'
+
 /**
  * How far version numbers and fencing tokens jump ahead after a failover. The jump skips any numbers that the old
  * primary issued but did not replicate, so no number is issued twice.
@@ -28,6 +30,7 @@ declare
   leap bigint;
 begin
   perform ${schema}.leads();
+  if ${isOriginalSql(schema)} is not true then perform ${schema}.check_origin(); end if;
   begin
     present := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int;
   exception when feature_not_supported or insufficient_privilege or object_not_in_prerequisite_state then
@@ -46,5 +49,4 @@ begin
   return true;
 end
 $function$;
-select ${schema}.enter_timeline();
 `

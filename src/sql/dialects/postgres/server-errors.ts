@@ -22,7 +22,9 @@ export const isTransientServerError = (error: unknown): boolean =>
   TRANSIENT_CODES.test(codeOf(error)) ||
   (codeOf(error) === '' && TRANSIENT_MESSAGES.test(String((error as Error | undefined)?.message)))
 
-export const isLockTimeout = (error: unknown): boolean => codeOf(error) === '55P03'
+/** Whether a working server rolled the statement back: after a conflict, a deadlock, a lock timeout or a statement timeout. */
+export const isStatementAborted = (error: unknown): boolean =>
+  /^(40001|40P01|55P03|57014)$/.test(codeOf(error))
 
 export const isUserError = (error: unknown): boolean => USER_ERROR_CODES.test(codeOf(error))
 

@@ -1,0 +1,126 @@
+import { FORBID_PREPARE_SQL, isStaleSnapshotPossibleSql } from './lock-function.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
+import { CONFIRMATION_COST, HIGH_CHURN_OPTIONS } from './staging.ts'
+
+/**
+ * The custom SQLSTATE for a lost claim. For example, a job handler's COMMIT fails with it if the worker no longer owns
+ * the job.
+ */
+const CLAIM_LOST = 'DU001'
+/** A custom SQLSTATE that rolls back a probe, and never leaves its function. */
+const PROBED = 'DU003'
+
+/**
+ * Whether the running statement is a COMMIT, so that the transaction cannot be prepared or continue. Any other spelling
+ * only takes the slower path. The patterns avoid question marks, which some migration tools treat as placeholders.
+ */
+const IS_COMMIT = `regexp_replace(current_query(), '/[*][^*]*[*]/', '', 'g')
+      ~* '^[[:space:]]*(commit|end)([[:space:]]+(work|transaction)){0,1}[[:space:];]*$'`
+
+/** The tables and functions that check a transaction's claims during its COMMIT; see DESIGN.md. */
+export const fenceSql = (schema: string): string => `
+-- Requests that are checked during the application's COMMIT. A row never outlives its transaction.
+create table if not exists ${schema}.fence (
+  id bigint generated always as identity primary key,
+  request jsonb not null,
+  wait_ms int not null
+) with (${HIGH_CHURN_OPTIONS});
+
+-- The keys that checked confirmations will write when they are drained.
+create table if not exists ${schema}.reserved (key bytea primary key) with (${HIGH_CHURN_OPTIONS});
+
+-- Unlike a query, an insert waits for a concurrent reservation, and fails with 40001 on one that its snapshot hides.
+create or replace function ${schema}.is_reserved(wanted bytea) returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
+begin
+  insert into ${schema}.reserved values (wanted) on conflict do nothing;
+  if found then raise sqlstate '${PROBED}'; end if;
+  return true;
+exception when sqlstate '${PROBED}' then
+  return false;
+end
+$function$;
+
+-- Returns the version of a key that has not expired, or 0. It fails with 40001 if the snapshot hides a newer version.
+create or replace function ${schema}.current_version(wanted bytea) returns bigint language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  current bigint;
+begin
+  if not ${isStaleSnapshotPossibleSql} then
+    return coalesce((select version from ${schema}.entry where key = wanted
+      and coalesce(least(due, (select due from ${schema}.lease where id = entry.lease)) > clock_timestamp(), true)), 0);
+  end if;
+  -- The snapshot hides a lease's renewals. Until a commit has removed its keys, no other process can have its claims.
+  begin
+    select case when due <= clock_timestamp() then 0 else version end into current from ${schema}.entry where key = wanted for share;
+    if not found then insert into ${schema}.entry values (wanted, '', 0) on conflict do nothing; end if;
+    raise sqlstate '${PROBED}';
+  exception when sqlstate '${PROBED}' then
+    return coalesce(current, 0);
+  end;
+end
+$function$;
+
+-- Checks a request and stages it. The caller holds the lock in shared mode, so entry does not change.
+create or replace function ${schema}.confirm(request jsonb, wait_ms int) returns boolean language plpgsql
+set lock_timeout = 0 ${PLAN_SETTINGS} as $function$
+declare
+  written constant bytea[] := array(select decode(part->>'key', 'base64') from jsonb_array_elements(request->'operations') as part order by 1);
+  own bytea[];
+  compared bytea;
+begin
+  perform set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
+  with added as (insert into ${schema}.reserved select unnest(written) on conflict do nothing returning key)
+  select coalesce(array_agg(key), '{}') into own from added;
+  for i in 0 .. jsonb_array_length(request->'compare') - 1 loop
+    compared := decode(request->'compare'->i->>0, 'base64');
+    if compared <> all(own) and ${schema}.is_reserved(compared) then return false; end if;
+    if ${schema}.current_version(compared) <> (request->'compare'->i->1)::bigint then return false; end if;
+  end loop;
+  if written <> '{}' then
+    insert into ${schema}.staged (cost, keys, requests) values (${CONFIRMATION_COST}, written, jsonb_build_array(request || '{"compare": []}'));
+    perform ${schema}.request_drain();
+  end if;
+  return true;
+end
+$function$;
+
+create or replace function ${schema}.apply_fence() returns trigger language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  is_shared boolean;
+  holder text;
+  holds boolean;
+begin
+  -- A logical replica applies the transaction: the publisher has checked it.
+  if current_query() is null and current_setting('session_replication_role') = 'replica' then return null; end if;
+  is_shared := coalesce(${IS_COMMIT}, false)
+    and not jsonb_path_exists(new.request, '$.operations[*].count');
+  holder := ${schema}.wait_for_lock(new.wait_ms, is_shared);
+  if holder is not null then
+    raise lock_not_available using message = format(
+      'Dure could not check a claim within %s ms, because the store''s write lock is held by %s', new.wait_ms, holder);
+  end if;
+  if is_shared then
+    holds := ${schema}.confirm(new.request, new.wait_ms);
+  else
+    ${FORBID_PREPARE_SQL}
+    perform ${schema}.drain(0);
+    holds := ${schema}.apply_requests(jsonb_build_array(new.request))->0->'committed' = 'true';
+  end if;
+  if holds is not true then
+    raise sqlstate '${CLAIM_LOST}' using message =
+      'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now';
+  end if;
+  delete from ${schema}.fence where id = new.id;
+  return null;
+end
+$function$;
+
+do $trigger$ begin
+  if not exists (select from pg_trigger where tgrelid = '${schema}.fence'::regclass and tgname = 'dure_fence') then
+    create constraint trigger dure_fence after insert on ${schema}.fence
+      initially deferred for each row execute function ${schema}.apply_fence();
+    -- Otherwise session_replication_role = replica would skip the check.
+    alter table ${schema}.fence enable always trigger dure_fence;
+  end if;
+end $trigger$;
+`

@@ -1,0 +1,19 @@
+import type { EngineLog } from '../../ports/key-value/engine.ts'
+
+/** The code of each process warning, by the name of its log event. */
+const CODES = {
+  'store-restored': 'DURE_STORE_RESTORED',
+  'staged-write-failed': 'DURE_STAGED_WRITE_FAILED',
+  'background-statement-failed': 'DURE_BACKGROUND_STATEMENT_FAILED',
+} as const
+
+/** Reports a problem that no call can throw. */
+export type Warn = (fields: { readonly event: keyof typeof CODES }, message: string) => void
+
+/** Emits a process warning, and also logs it if the application has a logger. */
+export const warnTo =
+  (log: EngineLog | undefined): Warn =>
+  (fields, message) => {
+    log?.warn({ ...fields, where: 'postgres' }, message)
+    process.emitWarning(message, { type: 'DureWarning', code: CODES[fields.event] })
+  }
