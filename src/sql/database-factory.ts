@@ -97,11 +97,7 @@ export class DatabaseFactory {
         return (name, servers) => reporter.report(name, servers)
       },
       store: this.#context.store,
-      warnUndeclared: (name) =>
-        logOf(this.#context).warnOnce(
-          { event: 'shard-keys-unknown', where: `shards ${name}` },
-          `shards ${name}: a search has a join or subquery that cannot be checked, because the shard keys are unknown. It matches only rows on the same shard. Call rebalance once to declare the keys`,
-        ),
+      warnOnce: (fields, message) => logOf(this.#context).warnOnce(fields, message),
       exclusively: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
     }
   }

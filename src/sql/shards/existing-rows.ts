@@ -5,28 +5,54 @@ import type { ShardTables } from './shard-options.ts'
 /** Counting stops here, so that the first use of a large database does not scan it. */
 export const COUNTED_ROWS_MAX = 100_000
 
+/** The logs of migration tools, which describe one database and so differ between shards. */
+const MIGRATION_LOG = /migration|schema_history|databasechangelog/i
+
 /** The number of rows in each of the application's tables on one shard. */
 export type RowCounts = ReadonlyMap<string, number>
 
+export interface RowReader {
+  readonly shards: readonly string[]
+  readonly countRows: (shard: string) => Promise<RowCounts>
+  /**
+   * A checksum of the counted rows of a table. It omits times and columns with a default, which differ when one script
+   * fills a reference table on each shard.
+   */
+  readonly checksumRows: (shard: string, table: string) => Promise<string>
+}
+
+const filledTables = (counts: RowCounts): RowCounts =>
+  new Map([...counts].filter(([table, rows]) => rows > 0 && !MIGRATION_LOG.test(table)))
+
 /**
- * The first map of databases that may already have rows. The one with the most rows owns every slot until `rebalance`.
- * The shard keys are not known yet, so a table with equally many rows everywhere counts as a reference table.
+ * The first map of databases that may already have rows. The shard keys are not known yet, so a table with the same
+ * rows everywhere counts as a reference table. If there are other rows, the database with the most owns every slot.
  */
-export function adoptingMap(shards: readonly string[], counts: readonly RowCounts[]): ShardMap {
-  const holders = shards
-    .map((shard, i) => {
-      const own = [...counts[i]!].filter(([table, rows]) => counts.some((other) => other.get(table) !== rows))
-      return { shard, rows: own.reduce((sum, [, rows]) => sum + rows, 0) }
-    })
-    .filter(({ rows }) => rows > 0)
-    .sort((one, other) => other.rows - one.rows)
-    .map(({ shard }) => shard)
-  if (holders.length === 0) return firstMap(shards)
-  const map = firstMap(shards.filter((_, i) => counts[i]!.size > 0))
+export async function adoptingMap({ shards, countRows, checksumRows }: RowReader): Promise<ShardMap> {
+  const counts = await Promise.all(shards.map(async (shard) => filledTables(await countRows(shard))))
+  const totals = counts.map((each) => [...each.values()].reduce((sum, rows) => sum + rows, 0))
+  const at = totals.indexOf(Math.max(...totals))
+  const [largest, own] = [shards[at]!, counts[at]!]
+  const everywhere = new Set(own.keys())
+  const holders = new Set([largest])
+  for (const [i, shard] of shards.entries()) {
+    if (shard === largest) continue
+    for (const table of new Set([...own.keys(), ...counts[i]!.keys()])) {
+      const isSame =
+        own.get(table) === counts[i]!.get(table) &&
+        (await checksumRows(largest, table)) === (await checksumRows(shard, table))
+      if (isSame) continue
+      everywhere.delete(table)
+      if (counts[i]!.has(table)) holders.add(shard)
+    }
+  }
+  const copies = shards.length > 1 && Object.fromEntries([...everywhere].map((table) => [table, null]))
+  if (holders.size === 1 && everywhere.size === own.size)
+    return { ...firstMap(shards), ...(copies && own.size > 0 && { copies }) }
   return {
-    ...map,
-    slots: map.slots.map(() => holders[0]!),
-    ...(holders.length > 1 && { unverified: holders }),
+    ...firstMap([largest]),
+    changedAt: firstMap([...holders]).changedAt,
+    ...(copies && holders.size > 1 && { copies, unverified: [...holders] }),
   }
 }
 
@@ -40,21 +66,22 @@ export function refuseUnverified(shards: readonly string[]): never {
 export function refuseMisplaced(table: string, shard: string): never {
   throw new DureError(
     'invalid',
-    `${table} on ${shard} has rows whose ids belong to another shard, so on(id) does not find them: insert them through the shard that owns them (at first, the one that had the most rows), delete them on ${shard}, and call rebalance again`,
+    `${table} on ${shard} has rows whose ids belong to another shard, so on(id) does not find them: check the name of its shard key. If that is right, insert the rows through the shard that owns them (at first, the one that had the most rows), delete them on ${shard}, and call rebalance again`,
   )
 }
 
-/** Throws if a reference table is empty on a new shard, where joins would then lose the moved rows. */
+/** Throws if a reference table is incomplete on a new shard, where joins would then lose the moved rows. */
 export function checkReferenceRows(
   { from, to, tables }: SlotMove & { readonly tables: ShardTables },
   here: RowCounts,
   there: RowCounts,
 ): void {
-  for (const [table, rows] of here) {
-    if (tables[table] !== null || rows === 0 || there.get(table) !== 0) continue
+  for (const [table, rows] of filledTables(here)) {
+    const copied = there.get(table) ?? rows
+    if (tables[table] !== null || copied >= rows) continue
     throw new DureError(
       'invalid',
-      `the reference table ${table} has rows on ${from}, but is empty on ${to}: copy them, and call rebalance again`,
+      `the reference table ${table} has rows on ${from}, but ${copied === 0 ? 'is empty' : 'fewer'} on ${to}: copy them, and call rebalance again`,
     )
   }
 }

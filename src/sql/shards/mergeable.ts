@@ -1,6 +1,5 @@
 import { refuseMerge } from './refuse-merge.ts'
-import { isUnlinked, type Reference, RowSources, refuseCopies } from './row-source.ts'
-import type { MergeOptions, ShardTables } from './shard-options.ts'
+import type { MergeOptions } from './shard-options.ts'
 import type { ShardResult } from './shard-result.ts'
 
 export type Words = readonly string[]
@@ -100,36 +99,19 @@ interface KnownPlan {
   readonly names: Words
   readonly orderBy: string | undefined
   readonly combining: string | undefined
-  readonly tables: ShardTables | undefined
 }
 
 /**
  * Rejects a statement whose per-shard results may not merge into the correct overall result. Returns a plan for each
  * shard's result.
  */
-export async function checkMergeable(
+export function checkMergeable(
   results: readonly ShardResult[],
   options: MergeOptions,
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
-  tables: ShardTables | undefined,
-  readReferences: () => Promise<readonly Reference[]>,
-): Promise<readonly MergePlan[]> {
-  const plansWith = (references: readonly Reference[]) =>
-    checkEach(results, (result) => checkResult(result, options, aggregates, grammar, tables, references))
-  try {
-    return plansWith([])
-  } catch (error) {
-    // Most statements need no foreign keys, and a plan that does is cached.
-    if (!isUnlinked(error)) throw error
-    return plansWith(await readReferences())
-  }
-}
-
-function checkEach(
-  results: readonly ShardResult[],
-  check: (result: ShardResult) => MergePlan,
 ): readonly MergePlan[] {
+  const check = (result: ShardResult) => checkResult(result, options, aggregates, grammar)
   const first = results[0]!
   const plan = check(first)
   return results.map((result) => {
@@ -143,8 +125,6 @@ function checkResult(
   { orderBy, limit, combine }: MergeOptions,
   aggregates: ReadonlySet<string>,
   grammar: Grammar,
-  tables: ShardTables | undefined,
-  references: readonly Reference[],
 ): MergePlan {
   const combining = combine && JSON.stringify(combine)
   const plans = plansByAggregates.get(aggregates) ?? new Map<string, KnownPlan>()
@@ -153,32 +133,16 @@ function checkResult(
     known?.names.length !== fields.length ||
     known.orderBy !== orderBy ||
     known.combining !== combining ||
-    known.tables !== tables ||
     known.names.some((name, i) => name !== fields[i]!.name)
   ) {
     const names = fields.map(({ name }) => name)
     const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => aggregates.has(name), grammar)
-    checkSource([...grammar.wordsOf(text)], combine, new RowSources(tables, references, grammar.fold))
     if (plans.size >= PLANS_MAX) plans.clear()
-    plansByAggregates.set(aggregates, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
+    plansByAggregates.set(aggregates, plans.set(text, (known = { plan, names, orderBy, combining })))
   }
   const { plan } = known
   if (plan.cut !== undefined) checkLimit(plan.cut, values, limit, combine !== undefined)
   return plan
-}
-
-/**
- * Rejects a cross-shard query that can return rows that do not come from a sharded table. Every shard would return
- * those rows, so the merged result would have duplicates.
- */
-function checkSource(words: Words, combine: MergeOptions['combine'], sources: RowSources): void {
-  const ways = Object.values(combine ?? {})
-  if (sources.isSharded(words)) return
-  // The query does not read from a sharded table, so the shards return duplicates. That is harmless for `distinct`,
-  // `min` and `max`, if there is no join or subquery that could make the rows differ between shards.
-  const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
-  if (combine !== undefined && !ways.includes('sum') && isUniform) return
-  refuseCopies(false)
 }
 
 function planOf(

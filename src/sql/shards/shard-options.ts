@@ -19,10 +19,7 @@ export interface MergeOptions {
   readonly combine?: Readonly<Record<string, 'sum' | 'min' | 'max'>>
 }
 
-/**
- * The shard key column of each table, or `null` for a table that every shard holds in full. On MariaDB, list referenced
- * tables first.
- */
+/** The shard key column of each table, or `null` for a table that every shard holds in full. */
 export type ShardTables = Readonly<Record<string, string | null>>
 
 const names: Names<MergeOptions> = { orderBy: true, limit: true, combine: true }

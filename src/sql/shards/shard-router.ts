@@ -7,7 +7,7 @@ import { discoverMap, newestVersion, type ShardState, type ShardStates } from '.
 import {
   adoptingMap,
   checkReferenceRows,
-  type RowCounts,
+  type RowReader,
   refuseMisplaced,
   refuseUnverified,
 } from './existing-rows.ts'
@@ -21,12 +21,13 @@ const RETRY_DELAY_MS = 20
  */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
-const JOIN_OR_SUBQUERY = /\bjoin\b|\(\s*select\b/i
+
+export type WarnOnce = (event: string, message: string) => void
 
 /** The additional dependencies of a sharded database. */
 export interface ShardDependencies extends DatabaseDependencies {
   readonly store: KeyValueStore
-  readonly warnUndeclared: (name: string) => void
+  readonly warnOnce: (fields: { readonly event: string; readonly where: string }, message: string) => void
   /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }
@@ -35,6 +36,8 @@ export interface MoveContext extends SlotMove {
   readonly tables: ShardTables
   /** The shard map version after the move. */
   readonly version: number
+  /** Reports a column, as `table.column`, for which several shards may generate the same values. */
+  readonly onOverlap: (column: string) => void
 }
 
 export function refuseUnowned({ from, to }: SlotMove): never {
@@ -45,8 +48,7 @@ export function refuseUnowned({ from, to }: SlotMove): never {
 }
 
 /** The operations that a dialect provides to the router. */
-export interface ShardDialect {
-  readonly shards: readonly string[]
+export interface ShardDialect extends RowReader {
   /**
    * Creates Dure's bookkeeping tables on a shard if they are missing. Returns the log position that a replica must
    * reach to see the tables.
@@ -57,12 +59,14 @@ export interface ShardDialect {
   readonly inspect: (
     shard: string,
   ) => Promise<{ readonly identity: string; readonly state: ShardState | undefined }>
-  readonly countRows: (shard: string) => Promise<RowCounts>
-  /** Returns the name of a sharded table that has rows in these hash slots. */
+  /**
+   * Returns the name of a sharded table that has rows in these hash slots, or rows without a shard key if `slots` is
+   * null. It skips tables whose key cannot be read, which `check` refuses before they would move.
+   */
   readonly findTableIn: (
     shard: string,
     tables: ShardTables,
-    slots: readonly number[],
+    slots: readonly number[] | null,
   ) => Promise<string | undefined>
   /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
   readonly check: (moving: MoveContext) => Promise<void>
@@ -87,11 +91,11 @@ export interface SlotRoute {
 
 /** Holds this process's copy of the shard map, and runs the steps of a rebalance. Shared by all SQL dialects. */
 export class ShardRouter {
+  readonly warn: WarnOnce
   readonly #dialect: ShardDialect
   readonly #maps: ShardMaps
   readonly #name: string
   readonly #exclusively: ShardDependencies['exclusively']
-  readonly #warnUndeclared: ShardDependencies['warnUndeclared']
   readonly #sessions: ShardDependencies['sessions']
   readonly #prepared = new Map<string, Promise<void>>()
   readonly #shardsByIdentity = new Map<string, string>()
@@ -101,7 +105,7 @@ export class ShardRouter {
 
   constructor(
     name: string,
-    { store, exclusively, sessions, warnUndeclared }: ShardDependencies,
+    { store, exclusively, sessions, warnOnce }: ShardDependencies,
     engine: ShardDialect,
   ) {
     this.#dialect = engine
@@ -109,7 +113,8 @@ export class ShardRouter {
     this.#name = name
     this.#exclusively = exclusively
     this.#sessions = sessions
-    this.#warnUndeclared = warnUndeclared
+    const where = `shards ${name}`
+    this.warn = (event, message) => warnOnce({ event, where }, `${where}: ${message}`)
   }
 
   /** Returns the map by which to route a slot. It waits only for that slot's shard, so the others may be down. */
@@ -148,7 +153,7 @@ export class ShardRouter {
    * Queries all shards under one version of the shard map. `query` returns undefined if its shard has gained or lost
    * hash slots since that version.
    */
-  async queryAll<Result extends { readonly text: string }>(
+  async queryAll<Result>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
   ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
     for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
@@ -158,10 +163,8 @@ export class ShardRouter {
       const asked = await Promise.all(
         shards.map((shard) => this.#prepare(map, shard).then(() => query(map, shard))),
       )
-      if (map.tables === undefined && JOIN_OR_SUBQUERY.test(asked[0]?.text ?? ''))
-        this.#warnUndeclared(this.#name)
       if (asked.every((result) => result !== undefined))
-        return { asked: asked as Result[], tables: map.tables }
+        return { asked: asked as Result[], tables: map.tables ?? map.copies }
       await this.#refresh(map, untilMs)
     }
   }
@@ -173,7 +176,7 @@ export class ShardRouter {
     await this.#exclusively(`databases/${this.#name}`, async () => {
       let stored = await this.#resolve(tables)
       const moves = movesTo(stored.map, shards)
-      const movingOf = (move: SlotMove): MoveContext => ({ ...move, tables, version: stored.map.version + 1 })
+      const movingOf = (move: SlotMove) => this.#contextOf(move, tables, stored.map.version + 1)
       const { check, countRows } = this.#dialect
       for (const move of moves) {
         await check(movingOf(move))
@@ -182,6 +185,7 @@ export class ShardRouter {
           checkReferenceRows(movingOf(move), await countRows(move.from), await countRows(move.to))
       }
       await this.#checkPlacement(stored.map, tables, moves)
+      for (const shard of without) await this.#reportUndrained(shard, stored.map, tables)
       if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
         stored = await this.#replace(stored, { ...stored.map, tables })
       for (const move of moves) stored = await this.#move(stored, movingOf(move))
@@ -189,13 +193,44 @@ export class ShardRouter {
     })
   }
 
-  /** Throws if a shard has rows of slots that it does not own. Each is scanned once, when its shard keys become known. */
+  #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
+    const onOverlap = (column: string) =>
+      this.warn(
+        'shard-ids-overlap',
+        `several shards may generate the same values for ${column}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
+      )
+    return { ...move, tables, version, onOverlap }
+  }
+
+  async #reportUndrained(shard: string, map: ShardMap, tables: ShardTables): Promise<void> {
+    const { shards, findTableIn } = this.#dialect
+    if (!shards.includes(shard)) {
+      // A shard that the map knows was drained earlier, and has since been removed from the configuration.
+      if (shard in map.changedAt) return
+      return this.warn('shard-not-drained', `without names ${shard}, but the shards are ${shards.join(', ')}`)
+    }
+    const table = map.changedAt[shard] ? await findTableIn(shard, tables, null) : undefined
+    if (table === undefined) return
+    this.warn(
+      'shard-not-drained',
+      `rows of ${table} stay on ${shard}, because their ${tables[table]} is null. Copy them to another shard before you remove this one`,
+    )
+  }
+
+  /**
+   * Throws if a shard has rows of slots that it does not own. A table is scanned when its shard key is declared or
+   * changed, and on a shard that joins.
+   */
   async #checkPlacement(map: ShardMap, tables: ShardTables, moves: readonly SlotMove[]): Promise<void> {
+    const changed = Object.fromEntries(
+      Object.entries(tables).filter(([name, key]) => key !== map.tables?.[name]),
+    )
     for (const shard of this.#dialect.shards) {
-      const isDue = map.changedAt[shard] ? map.tables === undefined : moves.some(({ to }) => to === shard)
+      const isJoining = moves.some(({ to }) => to === shard) && !map.slots.includes(shard)
+      const due = isJoining && !map.changedAt[shard] ? tables : changed
       const foreign = map.slots.flatMap((owner, slot) => (owner === shard ? [] : [slot]))
-      if (!isDue || foreign.length === 0) continue
-      const table = await this.#dialect.findTableIn(shard, tables, foreign)
+      if (!(isJoining || map.changedAt[shard]) || foreign.length === 0) continue
+      const table = await this.#dialect.findTableIn(shard, due, foreign)
       if (table !== undefined) refuseMisplaced(table, shard)
     }
   }
@@ -261,10 +296,7 @@ export class ShardRouter {
       const stored = await this.#maps.read()
       const states = await this.#inspect()
       if (stored !== undefined && !isExclusive && newestVersion(states) <= stored.map.version) return stored
-      const found =
-        stored || states.size > 0
-          ? discoverMap(stored?.map, shards, states)
-          : adoptingMap(shards, await Promise.all(shards.map(this.#dialect.countRows)))
+      const found = stored || states.size > 0 ? discoverMap(stored?.map, shards, states) : await this.#adopt()
       if (typeof found === 'string') {
         // Using the stored map is safe even if it is wrong, because the shards reject any misrouted statement.
         if (stored !== undefined && !isExclusive) return stored
@@ -277,6 +309,16 @@ export class ShardRouter {
       const replaced = await this.#maps.replace(stored, found)
       if (replaced !== undefined) return replaced
     }
+  }
+
+  async #adopt(): Promise<ShardMap> {
+    const map = await adoptingMap(this.#dialect)
+    if (this.#dialect.shards.some((shard) => !map.slots.includes(shard)))
+      this.warn(
+        'shard-adopted',
+        `${map.slots[0]} already has rows, so it owns every id until you call rebalance`,
+      )
+    return map
   }
 
   async #stateOf(shard: string): Promise<ShardState | undefined> {
@@ -309,7 +351,7 @@ export class ShardRouter {
       this.#dialect.shards.includes(map.move.to) &&
       newestVersion(await this.#inspect()) <= version
     )
-      await this.#dialect.recover({ ...map.move, tables, version })
+      await this.#dialect.recover(this.#contextOf(map.move, tables, version))
     const resolved = await this.#discover({ isExclusive: true })
     return resolved.map.move === undefined ? resolved : refuseUnowned(resolved.map.move)
   }

@@ -28,7 +28,7 @@ export function split(nodes: Nodes, separator = /^,$/): readonly Nodes[] {
 }
 
 const QUERY = /^(select|values|table)$/
-const CLAUSE = /^(from|where|group|order|limit|window)$/
+const CLAUSE = /^(from|where|group|having|order|limit|window)$/
 
 export const isQuery = (nodes: Nodes): boolean => nodes[0] === 'with' || is(nodes[0], QUERY)
 
@@ -44,13 +44,22 @@ export function clausesIn(nodes: Nodes): Readonly<Partial<Record<string, Nodes>>
   return clauses
 }
 
-/** The terms that must each be true for a condition to be true. `||` means `or` on MariaDB. */
-export function conjunctsOf(nodes: Nodes): readonly Nodes[] {
-  if (isQuery(nodes) || nodes.some((node) => is(node, /^(or|xor|\|)$/))) return []
-  const parts = split(nodes, /^and$/)
+export const withoutAlias = (term: Nodes): Nodes => (term.at(-2) === 'as' ? term.slice(0, -2) : term)
+
+/** The terms that must each be true for a condition to be true. */
+export const conjunctsOf = (nodes: Nodes): readonly Nodes[] => termsOf(nodes, /^and$/)
+
+/** The terms that a condition combines with `and` and `or` only. */
+export const positiveTermsOf = (nodes: Nodes): readonly Nodes[] => termsOf(nodes, /^(and|or)$/)
+
+function termsOf(nodes: Nodes, operator: RegExp): readonly Nodes[] {
+  const parts = split(nodes, operator)
+  if (isQuery(nodes) || parts.some((part) => part.some((node) => is(node, /^x?or$/)))) return []
   const firstCase = parts.findIndex((part) => part.includes('case'))
   const lastEnd = firstCase < 0 ? -1 : parts.findLastIndex((part) => part.includes('end'))
   return parts
     .filter((_, i) => (i < firstCase || i > lastEnd) && !parts[i - 1]?.includes('between'))
-    .flatMap((part) => (part.length === 1 && typeof part[0] !== 'string' ? conjunctsOf(part[0]!) : [part]))
+    .flatMap((part) =>
+      part.length === 1 && typeof part[0] !== 'string' ? termsOf(part[0]!, operator) : [part],
+    )
 }

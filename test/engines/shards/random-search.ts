@@ -3,6 +3,13 @@ import type { MergeOptions } from '../../../src/sql/shards/shard-options.ts'
 
 export const TABLES = { products: null, customers: 'id', orders: 'customer' }
 
+/** Views with the columns of a table. Each is created on every database. */
+export const VIEWS = {
+  some_products: 'select * from products where n > 1',
+  some_orders: 'select * from orders where n > 1',
+  first_orders: 'select * from orders order by id limit 9',
+}
+
 /** Each column's type and values. Many values are equal to the server but spelled differently, or the reverse. */
 export function columnsOf(isPostgres: boolean): Record<string, readonly [type: string, ...values: string[]]> {
   const words = ['tea', 'Tea', 'tea ', 'tea\t', 'ä', '😀', '']
@@ -32,6 +39,8 @@ export function randomSearch(
     const [table, key] = random.pick(Object.entries(TABLES))
     keys.set(alias, key ?? 'id')
     const swapped = `(select id as customer, customer as id, ${Object.keys(columnsOf(isPostgres))} from ${table})`
+    const view = random.pick(Object.keys(VIEWS))
+    if (view.endsWith(table) && random.chance(0.4)) return `${view} ${alias}`
     return `${random.pick([table, table, table, table, `(select * from ${table} where n > 1)`, swapped])} ${alias}`
   }
   const joinColumn = (alias: string) =>
@@ -43,6 +52,9 @@ export function randomSearch(
       `(${equal} and ${one}.n between 2 and 3)`,
       `${equal} and ${one}.n > 1 or ${other}.n = 1`,
       `not ${equal}`,
+      `(${joinColumn(one)}, ${one}.n) = (${joinColumn(other)}, ${other}.n)`,
+      `${joinColumn(one)} = 3 and (${joinColumn(other)}) = ${random.integer(3, 4)}`,
+      `${equal} and ${isPostgres ? `${one}.word || 'x' <> 'teax'` : `${one}.n > 1 || ${other}.n = 1`}`,
       `${equal} + 1`,
       `case when ${one}.n > 0 and ${equal} and true then false else true end`,
     ])
@@ -59,13 +71,17 @@ export function randomSearch(
     aliases.push(alias)
   }
   const [inner, not] = [source('s'), random.pick(['', 'not'])]
+  const lookup = () =>
+    `${joinColumn(any())} ${random.pick(['in', 'not in', '= any'])} (select ${joinColumn('s')} from ${inner})`
   const where = random.pick([
     'true',
     'true',
     `${any()}.n is ${not} null`,
     condition(any(), any()),
     `${not} exists (select 1 from ${inner} where ${condition('s', any())})`,
-    `${joinColumn(any())} ${not} in (select ${joinColumn('s')} from ${inner})`,
+    lookup(),
+    `${any()}.n = 1 or ${not} (${lookup()})`,
+    `${any()}.n ${random.pick(['> 1', 'in (1, 2)', '= 1 is not true', `= ${any()}.n`])}`,
   ])
 
   const collation = isPostgres ? 'collate "C"' : 'collate utf8mb4_nopad_bin'
@@ -86,6 +102,9 @@ export function randomSearch(
     [`count(${any()}.n)`, 'sum'],
     [`sum(${any()}.amount)`, 'sum'],
     [`sum(coalesce(${any()}.n, 1))`, 'sum'],
+    [`sum(coalesce(${any()}.n, 0))`, 'sum'],
+    [`sum(${any()}.n * ${any()}.id)`, 'sum'],
+    [`sum(case when ${any()}.n > 1 then ${any()}.${random.pick(['id', 'amount'])} else 0 end)`, 'sum'],
     [`min(${any()}.seen)`, 'min'],
     [`max(${any()}.n)`, 'max'],
   ] as const)

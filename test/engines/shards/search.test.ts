@@ -3,11 +3,16 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { testSeeds } from '../../../src/proof/simulation/scenarios/test-seeds.ts'
 import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
 import type { MergeOptions } from '../../../src/sql/shards/shard-options.ts'
-import { columnsOf, randomSearch, TABLES } from './random-search.ts'
+import { columnsOf, randomSearch, TABLES, VIEWS } from './random-search.ts'
 import { type Database, dialects, newDure, type Rows, type Shop } from './shard-servers.ts'
 
 const SEARCHES_PER_SEED = 5
 const SUM = { combine: { total: 'sum' } } as const
+const GROUPED_VIEWS = {
+  per_customer: 'select customer, count(*) as n from orders group by customer having count(*) > 1',
+  per_product: 'select n, count(*) as sold from orders group by n',
+}
+const OUTER = 'from products p left join orders o on o.n = p.id'
 const POSTGRES_TYPES = `create extension citext; create type mood as enum ('sad', 'glad');
   create collation caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`
 
@@ -31,10 +36,14 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         const rows = Array.from({ length }, (_, i) => rowOf(i + 1))
         for (const each of all)
           await each.query(
-            `create table ${table} (id int, customer int, ${columns.map(([column, [type]]) => `${column} ${type}`)})`,
+            `create table ${table} (id int primary key, customer int, ${columns.map(([column, [type]]) => `${column} ${type}`)})`,
           )
         for (const each of table === 'products' ? all : [whole, a])
           await each.query(`insert into ${table} values ${rows}`)
+      }
+      for (const each of all) {
+        for (const [view, query] of Object.entries({ ...VIEWS, ...GROUPED_VIEWS }))
+          await each.query(`create view ${view} as ${query}`)
       }
       shop = cleanup.use(server.open(newDure(), { a: a.url, b: b.url, c: c.url }))
       await shop.rebalance(TABLES)
@@ -77,6 +86,18 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       'count(*) as total from customers where id in (select customer from orders where n = 1)',
       'count(*) as total from customers c join (select customer as who from orders) o on who = c.id',
       'p.id, count(o.id) as total from products p left join orders o on o.n = p.id where p.id > 1 group by 1',
+      'count(*) as total from orders a join orders b on (a.customer, a.n) = (b.customer, b.n)',
+      'count(*) as total from orders a join orders b on (a.id) = (b.id) and a.n | 1 = 3',
+      'count(*) as total from customers c, orders o where c.id = 3 and o.customer = 3',
+      'count(*) as total from customers where n = 1 or id = any (select customer from orders)',
+      'count(*) as total from customers where id not in (select customer from orders where customer is not null)',
+      'count(*) as total from customers c join per_customer v on v.customer = c.id',
+      'count(*) as total from some_orders o join some_products p on p.id = o.n',
+      `o.n, count(*) as total ${OUTER} where o.amount > 0 group by 1`,
+      `abs(p.n) as k, sum(o.amount * p.id) as total ${OUTER} group by 1`,
+      `p.id, sum(case when o.n > 1 then 1 else 0 end) as total ${OUTER} group by 1`,
+      `p.id, count(c.id) as total ${OUTER} left join customers c on c.id = o.customer group by 1`,
+      `k.id, count(o.id) as total ${OUTER} join products k on k.id = p.n group by 1`,
     ])('merges select %s', (text) => expectSame(`select ${text}`, SUM))
 
     test.each([
@@ -84,9 +105,20 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       ['orders p join orders o on o.n = p.n', 'o is not joined by its shard key'],
       ['customers p where exists (select 1 from orders where customer = id)', 'orders is not joined'],
       ['customers p where id not in (select customer from orders)', 'orders is not joined'],
+      ['some_products p', 'its own copy'],
+      ['first_orders p', 'the view first_orders limits or combines rows'],
+      ['products p join per_product v on v.n = p.id', 'the view per_product limits or combines rows'],
+      ['some_orders p join orders o on o.n = p.n', 'o is not joined'],
     ])('refuses to count %s', async (from, reason) => {
       await expect(shop.search(`select count(p.id) as total from ${from}`, SUM)).rejects.toThrow(reason)
     })
+
+    test.runIf(isPostgres)('merges groups of any type that another column distinguishes', () =>
+      expectSame(
+        'select c.id, c.mail, count(*) as total from customers c join orders o on o.customer::text = c.id::text group by c.id',
+        SUM,
+      ),
+    )
 
     test('refuses groups that shards may spell differently', async () => {
       const by = (term: string) => `select ${term} as k, count(*) as total from orders group by 1`

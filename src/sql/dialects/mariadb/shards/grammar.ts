@@ -38,10 +38,14 @@ const NEVER =
 export const mariadbGrammar: Grammar = {
   *wordsOf(text) {
     let parameters = 0
+    let before = ''
     for (const word of wordsOf(text)) {
       if (word === '?') yield `$${++parameters}`
+      // `||` is `or` or a concatenation, depending on `sql_mode`. Nothing is inferred from a condition with `xor`.
+      else if (word === '|' && before === '|') yield 'xor'
       else if (word.startsWith('`')) yield `"${word.slice(1, -1).replaceAll('``', '`').toLowerCase()}"`
       else yield word.startsWith('"') ? `'${word}` : word
+      before = word
     }
   },
   fold: (name) => name.toLowerCase(),

@@ -15,13 +15,15 @@ import {
   refuseSplitReference,
   verifyArrival,
 } from '../../../shards/verify-move.ts'
+import { advanceSequences } from './advance-sequences.ts'
 import {
   type ForeignKey,
   hexOf,
+  type KeyedTable,
   quoted,
   type RunSql,
   readForeignKeys,
-  readTables,
+  readKeys,
   type ShardedTable,
 } from './sharded-tables.ts'
 
@@ -52,9 +54,7 @@ export async function stageAndDeleteRows(
   copy: StagedRows,
   moving: MoveContext,
 ): Promise<Digests> {
-  const references = await readForeignKeys(from, tables)
-  const orphans: number[] = []
-  for (const reference of references) orphans.push(await countOrphans(from, reference))
+  const findOrphaned = await watchOrphans(from, await readForeignKeys(from, tables))
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
     digests[table.name] = NO_ROWS
@@ -78,30 +78,47 @@ export async function stageAndDeleteRows(
   }
   // Foreign key checks are off on the source, so that deletes do not cascade. Check here instead that the deletes have
   // orphaned no rows.
-  for (const [i, reference] of references.entries()) {
-    if ((await countOrphans(from, reference)) > orphans[i]!)
-      refuseSplitReference(reference.child, reference.parent, moving)
-  }
+  const orphaned = await findOrphaned()
+  if (orphaned !== undefined) refuseSplitReference(orphaned.child, orphaned.parent, moving)
   return digests
 }
 
-/** Returns the name of a sharded table that has rows in these hash slots. */
+/** Returns the name of a sharded table that has rows in these hash slots, or without a key if `slots` is null. */
 export async function findTableIn(
   runSql: RunSql,
   tables: ShardTables,
-  slots: readonly number[],
+  slots: readonly number[] | null,
 ): Promise<string | undefined> {
-  for (const table of await readTables(runSql, tables)) {
-    for await (const _ of pagesOf(runSql, table, slots)) return table.name
+  for (const table of await readKeys(runSql, tables)) {
+    const { name, key } = table
+    if (slots !== null) for await (const _ of pagesOf(runSql, table, slots)) return name
+    else if ((await runSql(`select 1 from ${quoted(name)} where ${key} is null limit 1`)).length > 0)
+      return name
   }
   return undefined
 }
 
-async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignKey): Promise<number> {
+type FindOrphaned = () => Promise<ForeignKey | undefined>
+
+/** Returns a function that finds a foreign key that more rows violate than now. */
+async function watchOrphans(runSql: RunSql, references: readonly ForeignKey[]): Promise<FindOrphaned> {
+  const before: number[] = []
+  for (const reference of references) before.push(await countOrphans(runSql, reference))
+  return async () => {
+    for (const [i, reference] of references.entries())
+      if ((await countOrphans(runSql, reference)) > before[i]!) return reference
+    return undefined
+  }
+}
+
+async function countOrphans(
+  runSql: RunSql,
+  { relations: [child, parent], columns }: ForeignKey,
+): Promise<number> {
   const isSet = columns.map(([own]) => `child.${own} is not null`).join(' and ')
   const matches = columns.map(([own, other]) => `parent.${other} = child.${own}`).join(' and ')
   const [row] = await runSql(
-    `select count(*) as count from ${quoted(child)} child where ${isSet} and not exists (select 1 from ${quoted(parent)} parent where ${matches})`,
+    `select count(*) as count from ${child} child where ${isSet} and not exists (select 1 from ${parent} parent where ${matches})`,
   )
   return Number(row!.count)
 }
@@ -112,7 +129,7 @@ async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignK
  */
 async function* pagesOf(
   runSql: RunSql,
-  { name, key, literalOf }: ShardedTable,
+  { name, key, literalOf }: KeyedTable,
   slots: readonly number[],
 ): AsyncIterable<string> {
   const moving = new Set(slots)
@@ -199,6 +216,8 @@ export async function insertStagedRows(
 ): Promise<void> {
   const before = await digestsOf(runSql, tables, moving.slots)
   const staged: Record<string, Digest> = {}
+  const arrived = new Set<string>()
+  let findOrphaned: FindOrphaned | undefined
   for (let place = 0; place < copy.parts; place++) {
     const [part] = await staging(
       `select into_table, content from dure_shards_staged where copy = '${copy.name}' and place = ${place}`,
@@ -211,9 +230,26 @@ export async function insertStagedRows(
     checkStagedTables([part.into_table!], tables)
     const { name, columns } = tables.find((table) => table.name === part.into_table)!
     if (digests === undefined) staged[name] = addDigests(staged[name] ?? NO_ROWS, digestOfPart(part.content!))
-    await runSql(`insert into ${quoted(name)} (${columns}) values ${part.content}`).catch((error) => {
-      throw explainRejection(error, error.sqlState, name, shard)
-    })
+    const insert = () => runSql(`insert into ${quoted(name)} (${columns}) values ${part.content}`)
+    await insert()
+      .catch(async (error) => {
+        if (error.code !== 'ER_NO_REFERENCED_ROW_2') throw error
+        // The referenced row may be in a later part. MariaDB has no deferred constraints, so they are checked below.
+        findOrphaned = await watchOrphans(runSql, await readForeignKeys(runSql, tables, 'child'))
+        await runSql('set session foreign_key_checks = 0')
+        await insert()
+      })
+      .catch((error) => {
+        throw explainRejection(error, error.sqlState, name, shard)
+      })
+    arrived.add(name)
+  }
+  const orphaned = await findOrphaned?.()
+  if (orphaned !== undefined) {
+    const error = new Error(`the foreign key ${orphaned.name} finds no row in ${orphaned.parent}`)
+    throw explainRejection(error, '23000', orphaned.child, shard)
   }
   verifyArrival(shard, digests ?? staged, before, await digestsOf(runSql, tables, moving.slots))
+  for (const table of tables.filter(({ name }) => arrived.has(name)))
+    for (const column of await advanceSequences(runSql, table)) moving.onOverlap(column)
 }

@@ -17,6 +17,7 @@ import {
   type ShardTables,
 } from '../../../shards/shard-options.ts'
 import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { SourceCheck } from '../../../shards/source-check.ts'
 import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
@@ -26,9 +27,10 @@ import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { findTableIn } from './move-rows.ts'
 import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
+import { readCatalog } from './read-catalog.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readIdentity, readState } from './shard-schema.ts'
-import { countRows, readReferences } from './sharded-tables.ts'
+import { checksumRows, countRows } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
 
 export interface ShardedMariadbOptions
@@ -54,6 +56,7 @@ type Run = (pool: Pool, shard: string) => PromiseLike<object>
 export class ShardedMariadb implements AsyncDisposable {
   readonly #databases: ReadonlyMap<string, ReplicatedMariadb>
   readonly #router: ShardRouter
+  readonly #sources: SourceCheck
   readonly #driver: Driver
   /** The prototype of the pools created for `on` and `search`. */
   readonly #pool: Pool
@@ -98,6 +101,8 @@ export class ShardedMariadb implements AsyncDisposable {
         }),
       countRows: (shard) =>
         this.#onPrimary(shard, async (connection) => countRows(await sqlRunner(connection))),
+      checksumRows: (shard, table) =>
+        this.#onPrimary(shard, async (connection) => checksumRows(await sqlRunner(connection), table)),
       findTableIn: (shard, tables, slots) =>
         this.#onPrimary(shard, async (connection) => findTableIn(await sqlRunner(connection), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
@@ -111,6 +116,11 @@ export class ShardedMariadb implements AsyncDisposable {
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
     })
+    this.#sources = new SourceCheck(
+      mariadbGrammar,
+      (shard) => this.#onPrimary(shard, async (connection) => readCatalog(await sqlRunner(connection))),
+      this.#router.warn,
+    )
   }
 
   /**
@@ -155,9 +165,8 @@ export class ShardedMariadb implements AsyncDisposable {
   ): Promise<object[]> {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
-    const plans = await checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables, () =>
-      this.#onPrimary(asked[0]!.shard, async (connection) => readReferences(await sqlRunner(connection))),
-    )
+    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar)
+    await this.#sources.check({ asked, plans, combine: options.combine, tables, aggregates: AGGREGATES })
     for (let i = 0; i < plans.length; i++) {
       const { grouped } = plans[i]!
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)

@@ -1,6 +1,5 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
-import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 
@@ -31,6 +30,9 @@ export const hexOf = (text: string): string => `x'${Buffer.from(text).toString('
 
 const TABLES = `select table_name as name, table_type as type, engine from information_schema.tables
   where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`
+const COLUMNS = `select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
+    generation_expression as expression
+    from information_schema.columns where table_schema = database() order by ordinal_position`
 const INTERNAL_TABLES = /^dure_/
 const INTEGER = /^(tiny|small|medium|big)?int$/
 
@@ -53,28 +55,41 @@ function refuse(found: string): never {
 
 export interface ForeignKey {
   readonly name: string
-  /** The referencing table, qualified if it is in another database. */
+  /** The referencing and the referenced table, each qualified if it is in another database. */
   readonly child: string
   readonly parent: string
+  /** The same names, quoted and qualified. */
+  readonly relations: readonly [child: string, parent: string]
   /** Pairs of quoted column names. */
   readonly columns: readonly (readonly [child: string, parent: string])[]
 }
 
-/** The foreign keys that refer to these tables, from every database that the user may see. */
+/** The foreign keys that have one of these tables on the given `side`, from every database that the user may see. */
 export async function readForeignKeys(
   runSql: RunSql,
   tables: readonly ShardedTable[],
+  side: 'child' | 'parent' = 'parent',
 ): Promise<ForeignKey[]> {
+  const nameOf = (prefix: string) =>
+    `if(${prefix}table_schema = database(), ${prefix}table_name, concat(${prefix}table_schema, '.', ${prefix}table_name))`
   const rows =
-    await runSql(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
-    referenced_table_name as parent, column_name as own, referenced_column_name as other
-    from information_schema.key_column_usage where referenced_table_schema = database() order by ordinal_position`)
+    await runSql(`select constraint_name as name, ${nameOf('')} as child, ${nameOf('referenced_')} as parent,
+    table_schema as own_schema, table_name as own_table, column_name as own,
+    referenced_table_schema as other_schema, referenced_table_name as other_table, referenced_column_name as other
+    from information_schema.key_column_usage where referenced_table_name is not null
+    and ${side === 'parent' ? 'referenced_' : ''}table_schema = database() order by ordinal_position`)
   const keys = new Map<string, ForeignKey>()
-  for (const { name, child, parent, own, other } of rows) {
-    if (!tables.some((table) => table.name === parent)) continue
-    const id = JSON.stringify([child, name])
-    const columns = [...(keys.get(id)?.columns ?? []), [quoted(own!), quoted(other!)] as const]
-    keys.set(id, { name: name!, child: child!, parent: parent!, columns })
+  for (const row of rows) {
+    if (!tables.some((table) => table.name === row[side])) continue
+    const relationOf = (end: string) => `${quoted(row[`${end}_schema`]!)}.${quoted(row[`${end}_table`]!)}`
+    const id = JSON.stringify([row.child, row.name])
+    keys.set(id, {
+      name: row.name!,
+      child: row.child!,
+      parent: row.parent!,
+      relations: [relationOf('own'), relationOf('other')],
+      columns: [...(keys.get(id)?.columns ?? []), [quoted(row.own!), quoted(row.other!)]],
+    })
   }
   return [...keys.values()]
 }
@@ -101,6 +116,25 @@ export async function checkMovable(
   ])
 }
 
+export type KeyedTable = Pick<ShardedTable, 'name' | 'key' | 'literalOf'>
+
+/** Returns undefined if rows cannot be placed by a column of this type. */
+function keyedBy(name: string, column: Readonly<Record<string, string | null>>): KeyedTable | undefined {
+  const isInteger = INTEGER.test(column.type!) && !column.whole!.includes('zerofill')
+  if (!isInteger && !/^((var)?char|uuid)$/.test(column.type!)) return undefined
+  return { name, key: quoted(column.name!), literalOf: (id) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`) }
+}
+
+/** The sharded tables that exist, and have a shard key by which rows can be placed. */
+export async function readKeys(runSql: RunSql, tables: ShardTables): Promise<readonly KeyedTable[]> {
+  return (await runSql(COLUMNS))
+    .filter(
+      ({ owner, name }) =>
+        Object.hasOwn(tables, owner!) && tables[owner!]?.toLowerCase() === name!.toLowerCase(),
+    )
+    .flatMap((column) => keyedBy(column.owner!, column) ?? [])
+}
+
 /** Reads the schemas of the sharded tables. `tables` must list every table of the database. */
 export async function readTables(runSql: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
   const found = await runSql(TABLES)
@@ -108,10 +142,7 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
     tables,
     found.map(({ name }) => name!).filter((name) => !INTERNAL_TABLES.test(name)),
   )
-  const all =
-    await runSql(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
-    generation_expression as expression
-    from information_schema.columns where table_schema = database() order by ordinal_position`)
+  const all = await runSql(COLUMNS)
   return Object.entries(tables).flatMap(([name, key]) => {
     if (key === null) return []
     const { type, engine } = found.find((each) => each.name === name)!
@@ -123,8 +154,8 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
     const by =
       columns.find((each) => each.name!.toLowerCase() === key.toLowerCase()) ??
       refuse(`${name} has no column ${key}`)
-    const isInteger = INTEGER.test(by.type!) && !by.whole!.includes('zerofill')
-    if (!isInteger && !/^((var)?char|uuid)$/.test(by.type!))
+    const keyed =
+      keyedBy(name, by) ??
       refuse(
         `${name} is sharded by ${key}, which is ${by.whole}: an id must be an integer, a char, a varchar or a uuid`,
       )
@@ -138,9 +169,7 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
       return `if(${quoted(column.name!)} is null, 'null', concat(${write(quoted(column.name!))}))`
     })
     return {
-      name,
-      key: quoted(key),
-      literalOf: (id: string) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`),
+      ...keyed,
       columns: stored.map((column) => quoted(column.name!)).join(),
       content: `concat('(', ${values.join(", ',', ")}, ')')`,
       shape: columns
@@ -167,13 +196,12 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
   return counts
 }
 
-/** The foreign keys that refer to one unique column. */
-export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
-  const rows: readonly object[] =
-    await runSql(`select table_name as child, column_name as own, referenced_table_name as parent, referenced_column_name as other
-    from information_schema.key_column_usage where table_schema = database() and referenced_table_schema = database()
-    group by table_name, constraint_name having count(*) = 1 and (parent, other) in (
-      select table_name, min(column_name) from information_schema.statistics where table_schema = database() and not non_unique
-      group by table_name, index_name having count(*) = 1)`)
-  return rows as readonly Reference[]
+export async function checksumRows(runSql: RunSql, table: string): Promise<string> {
+  const columns = await runSql(`select column_name as name from information_schema.columns
+    where table_schema = database() and table_name = _utf8mb4 ${hexOf(table)} and data_type not in ('datetime', 'timestamp')
+    and coalesce(column_default, 'NULL') = 'NULL' and extra not like '%auto_increment%' and privileges like '%select%' order by 1`)
+  const values = columns.map(({ name }) => `coalesce(md5(${quoted(name!)}), '')`)
+  const [row] = await runSql(`select sum(cast(conv(left(md5(content), 15), 16, 10) as unsigned)) as checksum
+    from (select concat_ws(',', ${["''", ...values]}) as content from ${quoted(table)} limit ${COUNTED_ROWS_MAX}) counted`)
+  return row!.checksum ?? ''
 }

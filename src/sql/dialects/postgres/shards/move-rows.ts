@@ -9,8 +9,8 @@ import {
   refuseSplitReference,
   verifyArrival,
 } from '../../../shards/verify-move.ts'
-import { begin, type RunSql } from './move-session.ts'
-import { readForeignKeys, readTables, type ShardedTable } from './sharded-tables.ts'
+import { begin, digestSql, type RunSql } from './move-session.ts'
+import { type KeyedTable, readForeignKeys, readKeys, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
 const CHUNK_BYTES = 1_024 * 1_024
@@ -34,9 +34,6 @@ const movingRows = (table: ShardedTable): string =>
  */
 const stagedRows = ({ relation }: ShardedTable, n: number): string =>
   `(select content::${relation} as parsed from dure_shards.staged where into_table = $${n} order by place offset 0) staged`
-
-const digestSql = (rows: string): string =>
-  `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`
 
 async function digestsOf(runSql: RunSql, tables: Tables, rowsOf = movingRows): Promise<Digests> {
   const digests: Record<string, Digest> = {}
@@ -77,22 +74,26 @@ export async function stageAndDeleteRows(
   return digests
 }
 
-const idsSql = ({ relation, key }: ShardedTable): string =>
+const idsSql = ({ relation, key }: KeyedTable): string =>
   `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
 
-/** Returns the name of a sharded table that has rows in these hash slots. */
+/** Returns the name of a sharded table that has rows in these hash slots, or without a key if `slots` is null. */
 export async function findTableIn(
   runSql: RunSql,
-  shard: string,
   tables: ShardTables,
-  slots: readonly number[],
+  slots: readonly number[] | null,
 ): Promise<string | undefined> {
   const wanted = new Set(slots)
   let found: string | undefined
   await begin(runSql)
   // Nothing is moved here, so it is enough to check the rows that the role can see.
   await runSql('set local row_security = on')
-  for (const table of await readTables(runSql, shard, tables)) {
+  for (const table of await readKeys(runSql, tables)) {
+    if (slots === null) {
+      const unkeyed = await runSql(`select from ${table.relation} where ${table.key} is null limit 1`)
+      if (unkeyed.length > 0) found ??= table.name
+      continue
+    }
     for await (const ids of fetchAll(runSql, idsSql(table), IDS_PER_BATCH))
       if (ids.some((id) => wanted.has(slotOf(id)))) found ??= table.name
   }

@@ -75,3 +75,7 @@ export async function begin(runSql: RunSql): Promise<void> {
   await runSql(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
   await applySettings(runSql, SETTINGS)
 }
+
+/** Builds a query for the `Digest` of the column `content` of the query `rows`. */
+export const digestSql = (rows: string): string =>
+  `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`

@@ -1,10 +1,11 @@
 import type { PoolClient } from 'pg'
 import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
+import { advanceSequences } from './advance-sequences.ts'
 import { insertStagedRows, literalOf, stage, stageAndDeleteRows, stagedDigests } from './move-rows.ts'
 import { applySettings, begin, FORMATS, type RunSql, sqlRunner } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, readTables } from './sharded-tables.ts'
+import { checkMovable, readTables, type ShardedTable } from './sharded-tables.ts'
 
 // These functions leave transactions open when they fail. The caller then closes both connections.
 
@@ -57,7 +58,13 @@ export async function moveSlots(
   await to('commit')
 
   await lockState(to)
-  await insertStagedRows(to, moving.to, await readTables(to, moving.to, moving.tables), digests)
+  const tables = await readTables(to, moving.to, moving.tables)
+  await insertStagedRows(to, moving.to, tables, digests)
+  await advanceAll(
+    to,
+    tables.filter(({ name }) => digests[name]!.count > 0),
+    moving,
+  )
   await acceptSlots(to, moving)
   await from('commit')
   await to('commit')
@@ -95,6 +102,7 @@ export async function recoverMove(
       checkStagedTables(staged, tables)
       if (runSql === from) await copyStaged(to, from, staged)
       await insertStagedRows(runSql, shard, tables, digests ?? (await stagedDigests(runSql, tables)))
+      if (runSql === to) await advanceAll(to, tables, moving)
       await acceptSlots(runSql, moving)
     }
     await from('savepoint returning_rows')
@@ -112,6 +120,15 @@ export async function recoverMove(
   // Commit the source first, so that the target's staging rows are deleted only after a shard has committed the rows.
   await from('commit')
   await to('commit')
+}
+
+async function advanceAll(
+  runSql: RunSql,
+  tables: readonly ShardedTable[],
+  moving: MoveContext,
+): Promise<void> {
+  for (const table of tables)
+    for (const column of await advanceSequences(runSql, table)) moving.onOverlap(column)
 }
 
 async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): Promise<void> {

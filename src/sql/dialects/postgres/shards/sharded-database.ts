@@ -17,6 +17,7 @@ import {
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { SourceCheck } from '../../../shards/source-check.ts'
 import type { Driver } from '../connection/url-pool.ts'
 import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
@@ -30,6 +31,7 @@ import { findTableIn } from './move-rows.ts'
 import { sqlRunner } from './move-session.ts'
 import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
+import { readCatalog } from './read-catalog.ts'
 import { refuseShadowedColumns } from './shadowed-columns.ts'
 import {
   createShardSql,
@@ -40,7 +42,7 @@ import {
   readState,
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
-import { countRows, readReferences } from './sharded-tables.ts'
+import { checksumRows, countRows } from './sharded-tables.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** The shards by name, each a URL or a primary with replicas. Names must not change. */
@@ -61,6 +63,7 @@ export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 
 export class ShardedDatabase implements AsyncDisposable {
   readonly #databases: ReadonlyMap<string, ReplicatedDatabase>
   readonly #router: ShardRouter
+  readonly #sources: SourceCheck
   readonly #driver: Driver
   readonly #pools = new Map<number, Pool>()
 
@@ -92,8 +95,10 @@ export class ShardedDatabase implements AsyncDisposable {
           }
         }),
       countRows: (shard) => this.#onPrimary(shard, (client) => countRows(sqlRunner(client))),
+      checksumRows: (shard, table) =>
+        this.#onPrimary(shard, (client) => checksumRows(sqlRunner(client), table)),
       findTableIn: (shard, tables, slots) =>
-        this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), shard, tables, slots)),
+        this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
@@ -102,6 +107,11 @@ export class ShardedDatabase implements AsyncDisposable {
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
     })
+    this.#sources = new SourceCheck(
+      postgresGrammar,
+      (shard) => this.#onPrimary(shard, (client) => readCatalog(sqlRunner(client))),
+      this.#router.warn,
+    )
   }
 
   /**
@@ -142,10 +152,9 @@ export class ShardedDatabase implements AsyncDisposable {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
     const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
-    const plans = await checkMergeable(asked, options, aggregates, postgresGrammar, tables, () =>
-      this.#onPrimary(asked[0]!.shard, (client) => readReferences(sqlRunner(client))),
-    )
+    const plans = checkMergeable(asked, options, aggregates, postgresGrammar)
     const { combine } = options
+    await this.#sources.check({ asked, plans, combine, tables, aggregates })
     for (const plan of new Set(plans)) {
       const { shard, fields } = asked[plans.indexOf(plan)]!
       const { pool } = this.#databases.get(shard)!
@@ -155,6 +164,7 @@ export class ShardedDatabase implements AsyncDisposable {
           pool,
           plan,
           fields.filter(({ name }) => !Object.hasOwn(combine, name)),
+          asked,
         )
     }
     return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]

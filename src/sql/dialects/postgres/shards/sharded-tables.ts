@@ -1,8 +1,7 @@
 import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
-import type { Reference } from '../../../shards/row-source.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
-import type { RunSql } from './move-session.ts'
+import { begin, digestSql, type RunSql } from './move-session.ts'
 
 export interface ShardedTable {
   /** The table's name as the application wrote it in the `tables` argument of `rebalance`. */
@@ -32,12 +31,15 @@ export interface ForeignKey {
 const TABLES = `
 select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, n.oid as schema, (
   select coalesce(json_agg(json_build_object(
-    'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod),
+    'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod), 'hasDefault', atthasdef or attidentity <> '',
     'generated', (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = attnum and attgenerated <> '')
   ) order by attnum), '[]') from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
 ) as columns
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
 where c.relkind in ('r', 'p') and not c.relispartition and n.nspname !~ '^(pg_|information_schema$|dure)'`
+
+const READABLE_TABLES = `select * from (${TABLES}) listed
+where has_schema_privilege(schema, 'usage') and has_any_column_privilege(oid, 'select')`
 
 const rootOf = (oid: string): string => `coalesce(pg_partition_root(${oid}), ${oid}::regclass)`
 
@@ -72,7 +74,21 @@ interface Column {
   readonly name: string
   readonly quoted: string
   readonly type: string
+  readonly hasDefault: boolean
   readonly generated: string | null
+}
+
+/** Types that print with decimals. Queries would be routed by the hash of `1`, but rows placed by that of `1.00`. */
+const PRINTS_DECIMALS = /^(money|numeric\(\d+,[1-9]\d*\))$/
+
+export type KeyedTable = Pick<ShardedTable, 'name' | 'relation' | 'key'>
+
+/** The sharded tables that exist, and have a shard key by which rows can be placed. */
+export async function readKeys(runSql: RunSql, tables: ShardTables): Promise<readonly KeyedTable[]> {
+  return (await runSql(READABLE_TABLES)).flatMap(({ name, relation, columns }) => {
+    const by = (JSON.parse(columns!) as readonly Column[]).find((column) => column.name === tables[name!])
+    return by && !PRINTS_DECIMALS.test(by.type) ? [{ name: name!, relation: relation!, key: by.quoted }] : []
+  })
 }
 
 /**
@@ -92,9 +108,7 @@ export async function readTables(
     const all = JSON.parse(row.columns!) as readonly Column[]
     const by = all.find((column) => column.name === key)
     if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
-    // Refuse a shard key type that prints with decimals. Queries would be routed by the hash of `1`, but rebalancing
-    // would place the row by the hash of `1.00`.
-    if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
+    if (PRINTS_DECIMALS.test(by!.type)) {
       refuseSchema(shard, [
         `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
       ])
@@ -137,7 +151,7 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
   const counts = new Map<string, number>()
   const tables = await runSql(`select name, relation, case when row_security_active(oid) then
     sign(pg_relation_size(oid) + (select coalesce(sum(pg_relation_size(relid)), 0) from pg_partition_tree(oid))) end as count
-    from (${TABLES}) listed where has_schema_privilege(schema, 'usage') and has_any_column_privilege(oid, 'select')`)
+    from (${READABLE_TABLES}) readable`)
   for (const { name, relation, count } of tables) {
     const counting = `select count(*) from (select from ${relation} limit ${COUNTED_ROWS_MAX}) counted`
     counts.set(name!, Number(count ?? (await runSql(counting))[0]!.count))
@@ -145,11 +159,19 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
   return counts
 }
 
-/** The foreign keys that refer to one unique column. */
-export async function readReferences(runSql: RunSql): Promise<readonly Reference[]> {
-  const rows: readonly object[] =
-    await runSql(`select conrelid::regclass as child, c.attname as own, confrelid::regclass as parent, p.attname as other
-    from pg_constraint join pg_attribute c on c.attrelid = conrelid and conkey = array[c.attnum]
-    join pg_attribute p on p.attrelid = confrelid and confkey = array[p.attnum] where contype = 'f' and convalidated`)
-  return rows as readonly Reference[]
+export async function checksumRows(runSql: RunSql, table: string): Promise<string> {
+  await begin(runSql)
+  await runSql(
+    'set local row_security = on; set local synchronize_seqscans = off; set local max_parallel_workers_per_gather = 0',
+  )
+  const [found] = await runSql(`${READABLE_TABLES} and name = $1 and has_table_privilege(oid, 'select')`, [
+    table,
+  ])
+  const compared = (JSON.parse(found?.columns ?? '[]') as readonly Column[])
+    .filter(({ hasDefault, type }) => !hasDefault && !type.startsWith('timestamp'))
+    .map(({ quoted }) => quoted)
+  const rows = `select row(${compared.sort()})::text as content from ${found?.relation} limit ${COUNTED_ROWS_MAX}`
+  const [row] = found ? await runSql(`select (${digestSql(rows)}) as digest`) : []
+  await runSql('rollback')
+  return row?.digest ?? ''
 }
