@@ -414,6 +414,18 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
   })
 
   describe("statements on the application's client", () => {
+    test('are refused if its query method returns or expects something else', async () => {
+      const dure = await openStore()
+      const client = await connect('begin')
+      const mails = dure.queue('mails')
+      const returnsArray = async (text: string, values?: unknown[]) => (await client.query(text, values)).rows
+      const expectsPlan = async (plan: object) => 'sql' in plan
+      for (const query of [returnsArray, expectsPlan])
+        await expect(mails.add(1, { tx: { query } as never })).rejects.toMatchObject({ code: 'invalid' })
+      await client.query('commit')
+      expect(await mails.count()).toMatchObject({ waiting: 0 })
+    })
+
     test('run one at a time', async () => {
       const dure = await openStore()
       const client = await connect('begin')

@@ -133,11 +133,13 @@ export class Connections {
     call.isOutcomeUnknown = false
     if ('value' in ended) return ended.value.rows
     const { error: cause } = ended
+    if (cause instanceof DureError && cause.code === 'invalid') throw cause
     const message = cause instanceof Error ? cause.message : String(cause)
     const isOtherStore = (cause as { readonly code?: unknown } | undefined)?.code === OTHER_STORE
     // The id also changes if the store was restored in place.
     if (isOtherStore) this.#prepared = undefined
-    const code = isOtherStore || isUserError(cause) ? 'invalid' : 'unavailable'
+    // A TypeError comes from a `query` method that takes other arguments than that of `pg`.
+    const code = isOtherStore || isUserError(cause) || cause instanceof TypeError ? 'invalid' : 'unavailable'
     throw call.error(code, `PostgreSQL, in your transaction: ${message}`, { cause })
   }
 

@@ -12,6 +12,8 @@ import type { Connections } from './connections.ts'
  */
 const EXPECTED_XID = Symbol('expected transaction id')
 
+const ADAPTER_ADVICE = 'pass an adapter whose query(text, values) returns { rows }'
+
 type Turn = { readonly xid: unknown } | { readonly error: unknown }
 
 /**
@@ -28,11 +30,14 @@ export function serialized(tx: SqlTransaction, call?: Call): SqlTransaction {
   return {
     query(text, values = []) {
       let xid: unknown = null
-      const send = async () =>
-        tx.query(
+      const send = async (): ReturnType<SqlTransaction['query']> => {
+        const result = await tx.query(
           text,
           values.map((value) => (value === EXPECTED_XID ? xid : value)),
         )
+        if (Array.isArray(result?.rows)) return result
+        throw new DureError('invalid', `the query method of tx did not return { rows }: ${ADAPTER_ADVICE}`)
+      }
       let isDropped = false
       const result =
         lastTurns.get(tx)?.then((before) => {
