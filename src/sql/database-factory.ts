@@ -96,6 +96,11 @@ export class DatabaseFactory {
         const reporter = new DatabaseReporter(this.#context)
         return (name, servers) => reporter.report(name, servers)
       },
+      onOpenTransaction: (name) =>
+        logOf(this.#context).warnOnce(
+          { event: 'transaction-left-open', where: `database ${name}` },
+          `database ${name}: a client was released in a transaction, which is rolled back. Statements on the pool do not join it: run a transaction on one client, and end it before release`,
+        ),
       store: this.#context.store,
       warnOnce: (fields, message) => logOf(this.#context).warnOnce(fields, message),
       exclusively: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),

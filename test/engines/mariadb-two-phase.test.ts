@@ -76,6 +76,7 @@ describe.runIf(requireMariadb())(
       await using both = joined(dure)
       const paid = both.transact(async ({ bank }) => {
         await bank.query("begin not atomic insert into payments values ('inner'); end")
+        await bank.query('select /*+ hint */ case when 1 then 1\nend')
         await Promise.allSettled([bank.query('# orm\nROLLBACK')])
       })
       await expect(paid).rejects.toThrow('that Dure manages')

@@ -82,6 +82,14 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     expect([await found('inner'), await preparedCount()]).toEqual([[0, 0], 0])
   })
 
+  test('a query object receives the refusal of its commit', async () => {
+    const committed = database(urls[0]).transaction(async (sql) => {
+      await new Promise((callback) => sql.query({ text: 'commit', callback } as never))
+      await new Promise((handleError) => sql.query({ text: 'commit', submit() {}, handleError } as never))
+    })
+    await expect(committed).rejects.toThrow('that Dure manages')
+  })
+
   test('savepoints, function bodies and text that mentions a commit are accepted', async () => {
     await using dure = await open({ engine: engine() })
     await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })

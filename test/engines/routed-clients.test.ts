@@ -36,7 +36,8 @@ const STATEMENTS = [
   "select '; commit' as word",
   ALL,
 ]
-const REFUSED_ON_SHARDS = [
+/** MariaDB's shards refuse several statements in one query. */
+const COMPOUND = [
   'begin; insert into item values (#, #)',
   'insert into item values (#, #); commit; select missing from item',
   'delete from item where id = #; commit; begin',
@@ -121,8 +122,8 @@ for (const dialect of dialects) {
 
     test.for(seeds)('equals the driver with seed %i', async (seed) => {
       const forms = [...STATEMENTS, ...dialect.statements]
-      await compare(pools.sharded, scriptOf(seed, forms))
-      await compare(pools.replicated, scriptOf(seed, [...forms, ...REFUSED_ON_SHARDS]))
+      await compare(pools.sharded, scriptOf(seed, dialect.splitsQueries ? [...forms, ...COMPOUND] : forms))
+      await compare(pools.replicated, scriptOf(seed, [...forms, ...COMPOUND]))
     })
 
     test.for(
@@ -142,10 +143,43 @@ for (const dialect of dialects) {
       await compare(pools.replicated, script)
     })
 
-    test.for(REFUSED_ON_SHARDS)('refuses "%s" on a shard, and reads its writes otherwise', async (form) => {
+    test.for(COMPOUND)('runs "%s" as the driver does, or refuses it on a shard', async (form) => {
       const text = form.replaceAll('#', '1')
-      await expect(pools.sharded.query(text)).rejects.toMatchObject({ code: 'invalid' })
-      await compare(pools.replicated, [['begin', insert(2)], [text], ['rollback']])
+      const script = [['begin', insert(2)], [text], ['rollback']]
+      if (dialect.splitsQueries) await compare(pools.sharded, script)
+      else await expect(pools.sharded.query(text)).rejects.toMatchObject({ code: 'invalid' })
+      await compare(pools.replicated, script)
+    })
+
+    test.for(Object.entries(dialect.programs))('%s, as the driver does', async ([, program]) => {
+      const outcomeOn = async (pool: TestPool) => {
+        await pool.query('delete from item')
+        return [await program(pool.driverPool as never), await pool.query(ALL)]
+      }
+      const expected = await outcomeOn(pools.plain)
+      expect(await outcomeOn(pools.replicated)).toEqual(expected)
+      expect(await outcomeOn(pools.sharded)).toEqual(expected)
+    })
+
+    test.for(['replicated', 'sharded'] as const)(
+      'warns of a transaction on a %s pool itself',
+      async (kind) => {
+        const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+        await using logging = new Dure(new ReferenceStore(model), nodeTime, { logger })
+        await using pool = servers[kind](logging, servers.urlsOf(kind))
+        await pool.query('begin')
+        await expect
+          .poll(() => logger.warn.mock.calls.map(([{ event }]) => event))
+          .toContain('transaction-left-open')
+      },
+    )
+
+    test('does not pass on the transaction of a failed query', async () => {
+      await pools.replicated.query('delete from item')
+      await expect(pools.replicated.query(`begin; ${insert(1)}; select missing from item`)).rejects.toThrow()
+      await pools.replicated.query(insert(2))
+      await using pool = servers.plain(servers.urlsOf('replicated')[0]!)
+      expect(await pool.query(ALL)).toEqual([{ id: 2, n: 2 }])
     })
 
     test('shows the writes of a request to the work that it adds, in another instance', async () => {

@@ -7,6 +7,7 @@ import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts
 import { ask } from './ask.ts'
 import { requireMariadb } from './mariadb-server.ts'
 import { requirePostgres } from './postgres-server.ts'
+import { mysql2Programs, pgPrograms } from './routed-programs.ts'
 
 interface Queryable {
   /** Returns the rows, or a summary of what the statement did. */
@@ -15,6 +16,7 @@ interface Queryable {
 
 /** The part of a pool that pg and mysql2 have in common. */
 export interface TestPool extends Queryable, AsyncDisposable {
+  readonly driverPool: pg.Pool | mysql2.Pool
   connect(): Promise<Queryable & { release(): void }>
 }
 
@@ -43,6 +45,7 @@ function fromPg(pool: pg.Pool): TestPool {
       .flatMap(({ fields, rows, command, rowCount }) => (fields.length > 0 ? rows : [command, rowCount]))
   }
   return {
+    driverPool: pool,
     query: queryOn(pool),
     async connect() {
       const client = await pool.connect()
@@ -59,6 +62,7 @@ function fromMysql2(base: mysql2.Pool): TestPool {
     return [result].flat().map((each) => ('affectedRows' in each ? each.affectedRows : each))
   }
   return {
+    driverPool: base,
     query: queryOn(pool),
     async connect() {
       const connection = await pool.getConnection()
@@ -97,7 +101,7 @@ async function startMariadb(): Promise<TestServers> {
     await servers.query('1', `grant all on ${name}.* to app@'127.0.0.1'`)
     await servers.query('1', `create table ${name}.item (id int primary key, n int unique)`)
   }
-  const [kind, pool] = ['mariadb', { multipleStatements: true }] as const
+  const [kind, pool] = ['mariadb', { multipleStatements: true, timezone: '+09:00' }] as const
   return {
     urlsOf: (name) => servers.urls.map((url) => url.replace(/app$/, name)),
     plain: (uri) => fromMysql2(mysql2.createPool({ uri, ...pool })),
@@ -106,7 +110,7 @@ async function startMariadb(): Promise<TestServers> {
       return { ...fromMysql2(db.pool), status: () => db.status() }
     },
     sharded: (dure, urls) =>
-      fromMysql2(dure.databases({ kind, shards: { a: serverOptions(urls) }, waitMs: 5 }).on(1).pool),
+      fromMysql2(dure.databases({ kind, shards: { a: serverOptions(urls) }, pool, waitMs: 5 }).on(1).pool),
     setReplaying: (isOn) => servers.query('2', `${isOn ? 'start' : 'stop'} slave sql_thread`),
     close: () => servers.close(),
   }
@@ -119,6 +123,8 @@ export const dialects = [
     isInstalled: requirePostgres,
     start: startPostgres,
     sleep: 'pg_sleep',
+    splitsQueries: true,
+    programs: pgPrograms,
     statements: [
       'end',
       'abort',
@@ -129,6 +135,9 @@ export const dialects = [
       'lock table item in row share mode',
       'insert into item values (#, #); insert into item values (#, #)',
       'insert into item values (#, #); commit',
+      'insert into item values (#, #); rollback',
+      '/* a /* nested */ comment */ begin; insert into item values (#, #); end',
+      '/*/ -- */ -- line\rbegin',
     ],
   },
   {
@@ -136,6 +145,8 @@ export const dialects = [
     isInstalled: requireMariadb,
     start: startMariadb,
     sleep: 'sleep',
+    splitsQueries: false,
+    programs: mysql2Programs,
     statements: ['replace into item values (#, #)'],
   },
 ]

@@ -2,7 +2,7 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 import { checkPasswordIsEscaped } from '../check-url.ts'
-import type { Limits } from './replicated-servers.ts'
+import type { Limits } from './servers-dependencies.ts'
 import type { SqlSessions } from './sql-sessions.ts'
 
 const LAG_MS = 10_000
@@ -30,6 +30,8 @@ export interface DatabaseDependencies {
   readonly loadDriver: () => object
   /** Creates a listener that periodically receives the status of a database's servers while they are in use. */
   readonly reporter: () => (database: string, servers: readonly DatabaseServer[]) => void
+  /** Called when a client is released in a transaction, which is then rolled back. */
+  readonly onOpenTransaction?: (database: string) => void
 }
 
 export const limitsFrom = (

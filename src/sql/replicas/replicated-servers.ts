@@ -13,6 +13,7 @@ import {
 } from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
 import { type ServerReport, ServerTable } from './server-table.ts'
+import type { Limits, ServersDependencies, StatusListener } from './servers-dependencies.ts'
 import { SqlSession, type SqlSessions } from './sql-sessions.ts'
 
 const POLL_MS = 1_000
@@ -28,26 +29,12 @@ const LAG_PENALTY = 1e6
 const READ_ATTEMPTS_MAX = 3
 const NO_POSITION: Position = { epoch: -1, at: 0n }
 
-export interface Limits {
-  readonly lagMs: number
-  readonly waitMs: number
-  /** How long to search for a primary. */
-  readonly connectMs: number
-}
-
-export type StatusListener = (database: string, servers: readonly DatabaseServer[]) => void
-
-export interface ServersDependencies {
-  readonly sessions: SqlSessions
-  readonly limits: Limits
-  /** Called with the status of the servers after each poll. */
-  readonly onStatus: StatusListener
-}
-
 /** One database on several servers. Tracks which is the primary, and routes each read to a server that may serve it. */
 export abstract class ReplicatedServers<Client extends object, Server extends PooledServer<Client>> {
   readonly all: readonly Server[]
   readonly table: ServerTable
+  /** Reports that a client was released in a transaction. */
+  readonly reportOpenTransaction: () => void
   readonly #limits: Limits
   readonly #onStatus: StatusListener
   readonly #sessions: SqlSessions
@@ -64,12 +51,16 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #floor = NO_POSITION
   #closing: Promise<void> | undefined
 
-  constructor(all: readonly Server[], { sessions, limits, onStatus }: ServersDependencies) {
+  constructor(
+    all: readonly Server[],
+    { sessions, limits, onStatus, onOpenTransaction }: ServersDependencies,
+  ) {
     this.all = all
     this.table = new ServerTable(all.length, limits.lagMs)
     this.#sessions = sessions
     this.#limits = limits
     this.#onStatus = onStatus
+    this.reportOpenTransaction = () => onOpenTransaction?.(all[0]!.name)
   }
 
   /**

@@ -146,8 +146,14 @@ interface Connections {
   readonly giveBack: (connection: PoolConnection) => void
 }
 
-/** In MariaDB, `end` is no synonym of `commit`. */
-const statementWordsOf = (text: string): string[] => [...wordsOf(text)].filter((word) => word !== 'end')
+/**
+ * Recognizes the `commit` or `rollback` of a library. The server rejects every spelling of them in an XA transaction,
+ * but a library would catch that error, and its statements would still be committed.
+ */
+function endsTransaction(text: string): boolean {
+  const [first, second, third] = wordsOf(text)
+  return first === 'commit' || (first === 'rollback' && second !== 'to' && third !== 'to')
+}
 
 function branchOn(
   connection: PoolConnection,
@@ -155,7 +161,7 @@ function branchOn(
   started: Promise<void>,
   { preparedHere, giveBack }: Connections,
 ): SqlBranch {
-  const guarded = refuseInnerCommit(transactionOn(connection, started), statementWordsOf)
+  const guarded = refuseInnerCommit(transactionOn(connection, started), endsTransaction)
   return {
     sql: guarded.sql,
     async prepare() {

@@ -14,7 +14,7 @@ import { refuseInnerCommit } from '../inner-commit.ts'
 import { checkOut } from './connection/check-out.ts'
 import { urlPool } from './connection/url-pool.ts'
 import { preparedBranches } from './prepared-branches.ts'
-import { wordsOf } from './replicas/read-only-statement.ts'
+import { endsTransaction } from './replicas/statement-kind.ts'
 import { isTransientServerError } from './server-errors.ts'
 
 const CONNECT_MS = 5_000
@@ -50,7 +50,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
       let isOpen = true
       try {
         await client.query('begin')
-        const guarded = refuseInnerCommit(client as SqlTransaction, wordsOf)
+        const guarded = refuseInnerCommit(client as SqlTransaction, endsTransaction)
         const result = await run(whileOpen(guarded.sql, 'PostgreSQL', () => isOpen))
         isOpen = false
         guarded.check()

@@ -7,7 +7,7 @@ import { refuseInnerCommit } from '../inner-commit.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
 import { type CheckedOutClient, checkOut, checkOutSpare } from './connection/check-out.ts'
 import { LazyTransaction } from './lazy-transaction.ts'
-import { wordsOf } from './replicas/read-only-statement.ts'
+import { endsTransaction } from './replicas/statement-kind.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
@@ -132,7 +132,7 @@ function branchOn(
 ): SqlBranch {
   const { client, release } = own
   const transaction = new LazyTransaction(client, refused)
-  const guarded = refuseInnerCommit(transaction.sql, wordsOf)
+  const guarded = refuseInnerCommit(transaction.sql, endsTransaction)
   let receipt: string | undefined
   return {
     sql: guarded.sql,

@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events'
+import type { Connection } from 'mysql2'
 import type { Driver } from './driver.ts'
 import { type Callback, readArguments, type Statement, type StatementResult } from './statement.ts'
 
@@ -20,24 +21,25 @@ export abstract class CheckedOutConnection extends EventEmitter {
   abstract run(statement: Statement): Promise<StatementResult>
   /** Sends a mysql2 command that emits its rows and errors as events. */
   abstract stream(statement: Statement, command: EventEmitter): void
+  /** The driver's connection, once a statement has acquired one that is kept until `release`. */
+  abstract get driverConnection(): Connection | undefined
   protected abstract checkIn(isToEnd: boolean): void
 
   query(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
     const asked = readArguments('query', options, values, callback)
-    return asked.callback === undefined ? this.#stream(asked.statement) : this.#runWithCallback(asked)
+    return asked.callback === undefined ? this.#stream(asked.statement) : this.#send(asked)
   }
 
   execute(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
-    const asked = readArguments('execute', options, values, callback)
-    return this.#runWithCallback({ ...asked, callback: asked.callback ?? (() => undefined) })
+    return this.#send(readArguments('execute', options, values, callback))
   }
 
-  beginTransaction(callback?: unknown): void {
-    this.query('start transaction', callback ?? (() => undefined))
+  beginTransaction(callback?: unknown): EventEmitter {
+    return this.#send(readArguments('query', 'start transaction', callback, undefined))
   }
 
-  commit(callback?: unknown): void {
-    this.query('commit', callback ?? (() => undefined))
+  commit(callback?: unknown): EventEmitter {
+    return this.#send(readArguments('query', 'commit', callback, undefined))
   }
 
   rollback(callback?: unknown): void {
@@ -46,6 +48,19 @@ export abstract class CheckedOutConnection extends EventEmitter {
 
   ping(callback?: unknown): void {
     this.query('select 1', callback ?? (() => undefined))
+  }
+
+  /** The server's ID of the connection. It is null until a statement such as `begin` has acquired one. */
+  get threadId(): number | null {
+    return this.driverConnection?.threadId ?? null
+  }
+
+  pause(): void {
+    this.driverConnection?.pause()
+  }
+
+  resume(): void {
+    this.driverConnection?.resume()
   }
 
   /** Returns the connection to its pool. As in mysql2, a second call does nothing. */
@@ -67,7 +82,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
   }
 
   escape(value: unknown): string {
-    return this.#driver.escape(value as string)
+    return this.#formatter.escape(value)
   }
 
   escapeId(value: string): string {
@@ -75,11 +90,18 @@ export abstract class CheckedOutConnection extends EventEmitter {
   }
 
   format(text: string, values?: unknown): string {
-    return this.#driver.format(text, values as string[])
+    return this.#formatter.format(text, values as string[])
   }
 
-  #runWithCallback({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
-    return commandOf(this.run(statement), callback!)
+  /** A connection that applies the pool's options, such as `timezone`. Formatting does not need it to be open. */
+  get #formatter(): Connection {
+    const { prototype } = this.#driver.Connection
+    return this.driverConnection ?? Object.assign(Object.create(prototype), { config: this.config })
+  }
+
+  #send({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
+    const result = this.run(statement)
+    return callback === undefined ? emitResult(result, new EventEmitter()) : commandOf(result, callback)
   }
 
   #stream(statement: Statement): EventEmitter {
@@ -104,6 +126,21 @@ export function commandOf(result: Promise<StatementResult>, callback: Callback):
     }
   }
   result.then(({ rows, fields }) => end(null, rows, fields), end)
+  return command
+}
+
+/** Reports a result as mysql2 does for a command without a callback. An error that has no listener is thrown. */
+export function emitResult(result: Promise<StatementResult>, command: EventEmitter): EventEmitter {
+  const emit = (event: string, ...values: unknown[]) => process.nextTick(() => command.emit(event, ...values))
+  void result
+    .then(
+      ({ rows, fields }) => {
+        emit('fields', fields)
+        for (const row of Array.isArray(rows) ? rows : [rows]) emit('result', row)
+      },
+      (error: unknown) => emit('error', error),
+    )
+    .then(() => emit('end'))
   return command
 }
 

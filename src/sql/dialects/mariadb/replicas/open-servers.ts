@@ -1,7 +1,6 @@
 import type { ConnectionOptions, Pool, PoolOptions } from 'mysql2'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
-import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
-import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
+import type { ServersDependencies } from '../../../replicas/servers-dependencies.ts'
 import { type CheckedOutConnection, commandOf } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
@@ -11,14 +10,11 @@ import { isReadOnly, MariadbServers } from './mariadb-servers.ts'
 import { type Route, RoutedConnection } from './routed-connection.ts'
 import { readArguments, type Statement, type StatementResult } from './statement.ts'
 
-export interface OpenServers {
+export interface OpenServers extends ServersDependencies {
   readonly driver: Driver
   readonly dialect: GtidDialect
   readonly urls: readonly string[]
   readonly settings: PoolOptions
-  readonly sessions: SqlSessions
-  readonly limits: Limits
-  readonly onStatus: StatusListener
 }
 
 /** Creates the servers and their pools without connecting. */
@@ -27,12 +23,10 @@ export function openServers({
   dialect,
   urls,
   settings,
-  sessions,
-  limits,
-  onStatus,
+  ...dependencies
 }: OpenServers): MariadbServers {
   const servers = urls.map((uri) => {
-    const pool = driver.createPool({ ...settings, uri, connectTimeout: limits.connectMs })
+    const pool = driver.createPool({ ...settings, uri, connectTimeout: dependencies.limits.connectMs })
     const {
       connectionLimit,
       maxIdle,
@@ -46,7 +40,7 @@ export function openServers({
     const { host, pathname } = new URL(uri)
     return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
   })
-  return new MariadbServers(servers, { sessions, limits, onStatus })
+  return new MariadbServers(servers, dependencies)
 }
 
 /**
@@ -118,9 +112,13 @@ export function delegateConnections(
       const command = connection[method](options, values, callback)
       return command.once('end', () => connection.release())
     }
-  const delegate = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
+  const delegate = pool as unknown as Record<
+    'getConnection' | 'releaseConnection' | 'query' | 'execute',
+    unknown
+  >
   delegate.getConnection = (callback: (error: null, connection: CheckedOutConnection) => void) =>
     callback(null, connect(connectionConfig))
+  delegate.releaseConnection = (connection: CheckedOutConnection) => connection.release()
   delegate.query = once('query')
   delegate.execute = once('execute')
   return pool

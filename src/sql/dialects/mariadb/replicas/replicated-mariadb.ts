@@ -61,7 +61,13 @@ export class ReplicatedMariadb implements AsyncDisposable {
 
   constructor(
     options: ReplicatedMariadbOptions,
-    { sessions, loadDriver, reporter, shard }: DatabaseDependencies & { readonly shard?: string },
+    {
+      sessions,
+      loadDriver,
+      reporter,
+      onOpenTransaction,
+      shard,
+    }: DatabaseDependencies & { readonly shard?: string },
   ) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
@@ -90,6 +96,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
       settings: pool,
       sessions,
       onStatus: reporter(),
+      onOpenTransaction,
       limits,
     })
     this.pool = routedPool(driver, this.#servers, 'by-statement', pool)

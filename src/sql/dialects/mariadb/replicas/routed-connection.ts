@@ -15,6 +15,9 @@ const AUTOCOMMIT = 2
  */
 const SETS_TRACKING = /(^|;|\*\/)\s*set\s[^;]*session_track_/i
 
+/** A statement whose response carries the status flags. */
+const NO_OPERATION: Statement = { method: 'query', text: 'do 0', options: 'do 0', values: undefined }
+
 /** Which server runs a connection's statements: chosen for each statement, always the primary, or always a replica. */
 export type Route = 'by-statement' | 'primary' | 'replica'
 
@@ -27,20 +30,25 @@ export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
   readonly #route: Route
   #holding: Promise<ServerConnection<PoolConnection>> | undefined
+  #held: PoolConnection | undefined
   readonly #queue = new StatementQueue()
   #isDestroyed = false
   #isReleased = false
-  /**
-   * Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user.
-   */
-  #isOpen = false
-  /** Whether the transaction may have ended unseen, in a stream or with an error, which carries no status. */
+  /** The server's status flags after the latest statement that reported them. */
+  #status = AUTOCOMMIT
+  /** Whether the transaction may have begun or ended unseen, in a stream or with an error, which carries no status. */
   #isStatusStale = false
+  /** Whether the latest statement has no callback and no reader, so that it runs to its end unattended. */
+  #isUnattended = false
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
     super(driver, config)
     this.#servers = servers
     this.#route = route
+  }
+
+  get driverConnection(): PoolConnection | undefined {
+    return this.#held
   }
 
   /**
@@ -52,6 +60,7 @@ export class RoutedConnection extends CheckedOutConnection {
     this.#enqueue(async () => {
       const { client, report } = await this.#hold()
       this.#isStatusStale = true
+      this.#isUnattended = command.listenerCount('result') === 0
       // This class never sees the response to a streamed write, so it cannot record the write's GTID. Send the
       // session's next read to the primary instead.
       if (!this.#servers.onlyReads(text))
@@ -102,6 +111,7 @@ export class RoutedConnection extends CheckedOutConnection {
   async #write(statement: Statement): Promise<StatementResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
+    this.#isUnattended = false
     try {
       const response = await send(client, statement)
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
@@ -129,7 +139,7 @@ export class RoutedConnection extends CheckedOutConnection {
     const header = headerOf(response)
     const last = header ?? lastHeaderOf(response)
     if (last !== undefined) {
-      this.#isOpen = (last.serverStatus & IN_TRANSACTION) !== 0 || (last.serverStatus & AUTOCOMMIT) === 0
+      this.#status = last.serverStatus
       this.#isStatusStale = false
     }
     if (header !== undefined) {
@@ -143,6 +153,11 @@ export class RoutedConnection extends CheckedOutConnection {
     return this.#servers.positionOf(client)
   }
 
+  /** Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user. */
+  get #isOpen(): boolean {
+    return (this.#status & IN_TRANSACTION) !== 0 || (this.#status & AUTOCOMMIT) === 0
+  }
+
   #hold(): Promise<ServerConnection<PoolConnection>> {
     if (this.#isDestroyed) throw releasedError()
     this.#holding ??= this.#connect()
@@ -151,11 +166,13 @@ export class RoutedConnection extends CheckedOutConnection {
 
   async #connect(): Promise<ServerConnection<PoolConnection>> {
     try {
-      return await (this.#route === 'replica'
-        ? this.#servers.connectReplica()
-        : this.#servers.connectPrimary())
+      const isReplica = this.#route === 'replica'
+      const connected = await (isReplica ? this.#servers.connectReplica() : this.#servers.connectPrimary())
+      this.#held = connected.client
+      return connected
     } catch (error) {
       this.#holding = undefined
+      this.#queue.failWaiting(error)
       throw error
     }
   }
@@ -165,12 +182,26 @@ export class RoutedConnection extends CheckedOutConnection {
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#end(true)
-    else this.#queue.afterAll(() => this.#end(false))
+    else this.#queue.afterAll(() => void this.#release())
+  }
+
+  async #release(): Promise<void> {
+    // In a transaction, do not wait for a statement that has timed out, or for a reader that may have given up.
+    if (this.#held !== undefined && this.#isStatusStale && (!this.#isOpen || this.#isUnattended)) {
+      // If the status is not available, the connection is broken.
+      const response = await send(this.#held, NO_OPERATION).catch(() => undefined)
+      if (response === undefined) return this.#end(true)
+      this.#status = headerOf(response)!.serverStatus
+      this.#isStatusStale = false
+    }
+    if (!this.#isStatusStale && this.#status & IN_TRANSACTION) this.#servers.reportOpenTransaction()
+    this.#end(false)
   }
 
   #end(isToEnd: boolean): void {
     const holding = this.#holding
     this.#holding = undefined
+    this.#held = undefined
     holding?.then(
       ({ client, server }) => server.release(client, isToEnd || this.#isOpen),
       () => undefined,

@@ -1,4 +1,5 @@
 import type { Connection, FieldPacket, ResultSetHeader, RowDataPacket } from 'mysql2'
+import { copyValues } from '../../../replicas/copy-values.ts'
 import type { Done } from '../../../replicas/pooled-server.ts'
 import type { Row } from '../../../replicas/probe.ts'
 
@@ -30,7 +31,12 @@ export function readArguments(
   const text = String(typeof options === 'string' ? options : options.sql)
   const found = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {
-    statement: { method, text, options, values: typeof values === 'function' ? undefined : values },
+    statement: {
+      method,
+      text,
+      options: typeof options === 'string' ? options : copyValues(options),
+      values: typeof values === 'function' ? undefined : copyValues(values),
+    },
     callback: found as Callback | undefined,
   }
 }

@@ -64,6 +64,10 @@ export class SearchConnection extends CheckedOutConnection {
     return runInSearch(this.#search, statement)
   }
 
+  get driverConnection(): undefined {
+    return undefined
+  }
+
   stream(_: Statement, command: EventEmitter): void {
     process.nextTick(() => command.emit('error', onlyReads()))
   }

@@ -1,8 +1,9 @@
 import type { EventEmitter } from 'node:events'
+import type { Connection } from 'mysql2'
 import { DureError } from '../../../../foundation/errors.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
-import { CheckedOutConnection, releasedError } from '../replicas/checked-out-connection.ts'
+import { CheckedOutConnection, emitResult, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
 import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
@@ -63,6 +64,10 @@ export class SlotConnection extends CheckedOutConnection {
     this.#driver = driver
   }
 
+  get driverConnection(): Connection | undefined {
+    return this.#primary?.driverConnection
+  }
+
   run(statement: Statement): Promise<StatementResult> {
     return this.#serialized(() => this.#run(statement))
   }
@@ -70,6 +75,12 @@ export class SlotConnection extends CheckedOutConnection {
   stream(statement: Statement, command: EventEmitter): void {
     this.#serialized(async () => {
       if (this.#transaction === 'none' || kindOf(statement.text) !== 'rows') {
+        // A write or a `commit` without a callback has no rows to stream. `emitResult` reports its error.
+        if (!this.#servers.onlyReads(statement.text)) {
+          const result = this.#run(statement)
+          emitResult(result, command)
+          return void (await Promise.allSettled([result]))
+        }
         const advice = 'pass a callback, or stream rows inside a transaction of on(id)'
         throw new DureError('invalid', `rows may move to another shard while a stream reads them: ${advice}`)
       }
@@ -86,7 +97,12 @@ export class SlotConnection extends CheckedOutConnection {
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#drop(true)
-    else this.#queue.afterAll(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
+    else this.#queue.afterAll(() => this.#release())
+  }
+
+  #release(): void {
+    if (this.#transaction === 'open') this.#servers.reportOpenTransaction()
+    this.#drop(this.#transaction !== 'none' || this.#settings.length > 0)
   }
 
   #serialized<Result>(run: () => Promise<Result>): Promise<Result> {

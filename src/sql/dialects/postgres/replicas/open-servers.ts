@@ -1,13 +1,13 @@
 import type { Pool, PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
-import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
-import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
+import type { ServersDependencies } from '../../../replicas/servers-dependencies.ts'
 import { serverNameOf, splitHosts } from '../connection/postgres-url.ts'
 import { type Driver, urlPool } from '../connection/url-pool.ts'
 import { PostgresServer } from './postgres-server.ts'
 import { PostgresServers } from './postgres-servers.ts'
 import { type OwnershipCheck, type Route, RoutedClient, readWithOwnershipCheck } from './routed-client.ts'
 import { promiseOrCallback, readArguments, type Statement } from './statement.ts'
+import { isStream } from './stream.ts'
 
 type CheckOutCallback = (
   error: Error | undefined,
@@ -15,24 +15,14 @@ type CheckOutCallback = (
   release?: (error?: Error | boolean) => void,
 ) => void
 
-export interface OpenServers {
+export interface OpenServers extends ServersDependencies {
   readonly driver: Driver
   readonly urls: readonly string[]
   readonly settings: PoolConfig
-  readonly sessions: SqlSessions
-  readonly limits: Limits
-  readonly onStatus: StatusListener
 }
 
 /** Creates the servers and their pools without connecting. */
-export function openServers({
-  driver,
-  urls,
-  settings,
-  sessions,
-  limits,
-  onStatus,
-}: OpenServers): PostgresServers {
+export function openServers({ driver, urls, settings, ...dependencies }: OpenServers): PostgresServers {
   // Expand multi-host URLs, and keep one entry for a host that several of them list. It does not matter which URL
   // listed it, because Dure asks each server whether it is the primary.
   const hosts = urls.flatMap((url) => splitHosts(url).map((each) => ({ url: each, isListed: each !== url })))
@@ -41,10 +31,10 @@ export function openServers({
       !isListed || hosts.findIndex((other) => serverNameOf(other.url) === serverNameOf(url)) === i,
   )
   const servers = distinct.map(({ url }) => {
-    const { pool, connect } = urlPool(driver, url, settings, limits.connectMs)
+    const { pool, connect } = urlPool(driver, url, settings, dependencies.limits.connectMs)
     return new PostgresServer(serverNameOf(url), pool, connect)
   })
-  return new PostgresServers(servers, { sessions, limits, onStatus })
+  return new PostgresServers(servers, dependencies)
 }
 
 /**
@@ -74,7 +64,7 @@ function poolQuery(
 ): Pool['query'] {
   return function (this: Pool, config: string | QueryConfig, values?: unknown, callback?: unknown): unknown {
     const text = typeof config === 'string' ? config : config?.text
-    if (typeof text !== 'string' || !servers.classifier.isReadOnly(text)) {
+    if (typeof text !== 'string' || isStream(config) || !servers.classifier.isReadOnly(text)) {
       return Reflect.apply(query, this, [config, values, callback])
     }
     const asked = readArguments(config, values, callback)

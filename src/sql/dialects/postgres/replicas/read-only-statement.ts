@@ -49,34 +49,49 @@ const nameOf = (word: string): string =>
   word.startsWith('"') ? word.slice(1, -1).replaceAll('""', '"') : word
 
 /**
- * Matches one SQL token. The alternatives, in order: whitespace and comments; string literals with their prefix; quoted
- * identifiers; words, numbers and parameters; dollar-quoted strings; anything else. An unterminated literal does not
- * match.
+ * Matches one SQL token. The alternatives, in order: whitespace and line comments; string literals with their prefix,
+ * which also applies to a continuation on the next line; quoted identifiers; words, numbers and parameters;
+ * dollar-quoted strings; anything else. An unterminated literal does not match.
  */
 const TOKEN =
-  /(\s+|--[^\n]*)|(?:[eE]'(?:[^'\\]|\\[\s\S]|'')*'|'(?:[^']|'')*')|("(?:[^"]|"")*")|(\$\d+|[\w\u0080-\uffff][\w$\u0080-\uffff]*)|\$([a-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$[\s\S]*?\$\4\$|([^'"\\$])/iy
+  /(\s+|--[^\n\r]*)|(?:[eE]'(?:[^'\\]|\\[\s\S]|''|'[ \t]*[\n\r]\s*')*'|'(?:[^']|'')*')|("(?:[^"]|"")*")|(\$\d+|[\w\u0080-\uffff][\w$\u0080-\uffff]*)|\$([a-zA-Z_\u0080-\uffff][\w\u0080-\uffff]*)?\$[\s\S]*?\$\4\$|([^'"\\$])/y
+const COMMENT_MARK = /\/\*|\*\//g
 
 /**
  * Yields lower-case words, quoted identifiers and punctuation, and skips comments. A string literal gets an extra
  * leading quote. Yields '' and stops at input that cannot be tokenized.
  */
 export function* wordsOf(text: string): Iterable<string> {
-  TOKEN.lastIndex = 0
-  for (let at = 0; at < text.length; at = TOKEN.lastIndex) {
+  for (const { word } of tokensOf(text)) yield word
+}
+
+/** Like `wordsOf`, with the end offset of each token. */
+export function* tokensOf(text: string): Iterable<{ readonly word: string; readonly end: number }> {
+  for (let at = 0; at < text.length; ) {
     if (text.startsWith('/*', at)) {
-      const end = text.indexOf('*/', at)
-      // Nested comments are rare, and are treated as input that cannot be tokenized.
-      if (end < 0 || text.slice(at + 2, end).includes('/*')) return yield ''
-      TOKEN.lastIndex = end + 2
+      at = endOfComment(text, at)
+      if (at < 0) return yield { word: '', end: text.length }
       continue
     }
     TOKEN.lastIndex = at
     const found = TOKEN.exec(text)
-    if (found === null) return yield ''
+    if (found === null) return yield { word: '', end: text.length }
+    at = TOKEN.lastIndex
     const [, blank, name, word, , sign] = found
     if (blank !== undefined) continue
     // A trailing semicolon does not start another statement.
-    if (sign === ';' && text.slice(TOKEN.lastIndex).trim() === '') return
-    yield name ?? word?.toLowerCase() ?? sign ?? `'${found[0]}`
+    if (sign === ';' && text.slice(at).trim() === '') return
+    yield { word: name ?? word?.toLowerCase() ?? sign ?? `'${found[0]}`, end: at }
   }
+}
+
+/** The offset after the block comment at `start`, or -1 if it is unterminated. Comments nest. */
+function endOfComment(text: string, start: number): number {
+  COMMENT_MARK.lastIndex = start
+  let depth = 0
+  for (let mark = COMMENT_MARK.exec(text); mark !== null; mark = COMMENT_MARK.exec(text)) {
+    depth += mark[0] === '/*' ? 1 : -1
+    if (depth === 0) return COMMENT_MARK.lastIndex
+  }
+  return -1
 }

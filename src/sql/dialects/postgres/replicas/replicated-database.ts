@@ -51,7 +51,10 @@ export class ReplicatedDatabase implements AsyncDisposable {
   readonly replica: Pool
   readonly #servers: PostgresServers
 
-  constructor(options: ReplicatedDatabaseOptions, { sessions, loadDriver, reporter }: DatabaseDependencies) {
+  constructor(
+    options: ReplicatedDatabaseOptions,
+    { sessions, loadDriver, reporter, onOpenTransaction }: DatabaseDependencies,
+  ) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: 'PostgreSQL',
@@ -69,6 +72,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
       settings: pool,
       sessions,
       onStatus: reporter(),
+      onOpenTransaction,
       limits,
     })
     this.pool = routedPool(driver, this.#servers, 'by-statement')

@@ -5,13 +5,15 @@ import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 import { hasRow, isBroken, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
-import { promiseOrCallback, readArguments, type Statement, send } from './statement.ts'
-import { kindOf } from './statement-kind.ts'
+import { isSimple, promiseOrCallback, readArguments, type Statement, send, withText } from './statement.ts'
+import { isEnding, partsOf, type QueryPart, type StatementKind } from './statement-kind.ts'
+import { isStream, type Stream, watchClose } from './stream.ts'
 
-const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
+const PLAIN_COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
 /** Matches a single transaction-control or `set` statement, which writes nothing. */
 const NON_WRITING = /^\s*(begin|start|set|rollback|abort)\b[^;]*;?\s*$/i
 const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
+const COMMIT: Statement = { text: 'commit', config: 'commit', values: undefined }
 const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: undefined }
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
@@ -99,12 +101,15 @@ export class RoutedClient extends EventEmitter {
   }
 
   query(config: string | QueryConfig | Submittable, values?: unknown, callback?: unknown): unknown {
-    if (typeof (config as Submittable | undefined)?.submit === 'function') {
-      const stream = config as Submittable & { handleError?(error: unknown): void }
-      this.#enqueue(() => this.#submit(stream)).catch((error) => stream.handleError?.(error))
+    if (isStream(config)) {
+      const given = typeof values === 'function' ? values : callback
+      if (given !== undefined) config.callback ??= given
+      const isClosed = watchClose(config)
+      this.#enqueue(() => this.#submit(config, isClosed)).catch((error) => config.handleError?.(error))
       return config
     }
-    const asked = readArguments(config as string | QueryConfig, values, callback)
+    const own = (config as { readonly callback?: unknown } | undefined)?.callback
+    const asked = readArguments(config as string | QueryConfig, values, callback ?? own)
     return promiseOrCallback(
       this.#enqueue(() => this.#run(asked.statement)),
       asked.callback,
@@ -117,12 +122,18 @@ export class RoutedClient extends EventEmitter {
       throw new Error('Release called on client which has already been released to the pool.')
     }
     this.#isReleased = true
-    this.#isDestroyed = Boolean(error)
-    if (error) this.#releaseConnection(error)
+    this.#afterStream?.()
+    if (error) return this.#destroy(error)
     this.#queue.afterAll(() => {
-      if (this.#hasWritten) this.#afterStream?.()
+      if (!this.#isStatusStale && this.getTransactionStatus() !== 'I') this.#servers.reportOpenTransaction()
       this.#releaseConnection(this.#isStatusStale)
     })
+  }
+
+  /** As in pg: closes the connection. The client must still be released. */
+  end(callback?: () => void): Promise<void> | undefined {
+    this.#destroy(true)
+    return callback === undefined ? Promise.resolve() : void process.nextTick(callback)
   }
 
   /** As in pg: `I` when idle, `T` in a transaction, `E` in a failed transaction. */
@@ -138,12 +149,14 @@ export class RoutedClient extends EventEmitter {
     return (this.#held as { readonly processID?: number } | undefined)?.processID ?? null
   }
 
-  escapeIdentifier(text: string): string {
-    return this.#servers.all[0]!.driverClient.escapeIdentifier(text)
-  }
+  // These are bound, because a two-phase commit calls them on a proxy, which has no private fields.
+  readonly escapeIdentifier = (text: string): string =>
+    this.#servers.all[0]!.driverClient.escapeIdentifier(text)
+  readonly escapeLiteral = (text: string): string => this.#servers.all[0]!.driverClient.escapeLiteral(text)
 
-  escapeLiteral(text: string): string {
-    return this.#servers.all[0]!.driverClient.escapeLiteral(text)
+  #destroy(error: Error | true): void {
+    this.#isDestroyed = true
+    this.#releaseConnection(error)
   }
 
   #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {
@@ -197,25 +210,63 @@ export class RoutedClient extends EventEmitter {
         'this pool accepts only read-only statements: write through on(id) or each',
       )
     }
-    const kind = kindOf(statement.text)
-    const isEnd = kind === 'commit' || kind === 'rollback'
+    const parts = partsOf(statement.text)
+    if (parts.length === 1) return this.#runPart(ownership, statement, parts[0]!.kind)
+    // The server rejects several statements in a prepared one.
+    if (!isSimple(statement)) return this.#runPart(ownership, statement, 'rows')
+    return (await this.#runParts(ownership, statement, parts)) as unknown as QueryResult
+  }
+
+  /**
+   * Sends the parts of a query separately, because each transaction in it needs an ownership check. As on the server,
+   * statements outside an explicit transaction form an implicit one, which the next `begin`, `commit` or `rollback` takes
+   * over.
+   */
+  async #runParts(
+    ownership: OwnershipCheck,
+    query: Statement,
+    parts: readonly QueryPart[],
+  ): Promise<QueryResult[]> {
+    const results: (QueryResult | QueryResult[])[] = []
+    let isImplicit = false
+    try {
+      for (const { text, kind } of parts) {
+        if (kind === 'begin' || isEnding(kind)) isImplicit = false
+        else if ((await this.#status()) === 'I') {
+          await this.#runPart(ownership, BEGIN, 'begin')
+          isImplicit = true
+        }
+        results.push(await this.#runPart(ownership, withText(query, text), kind))
+      }
+    } catch (error) {
+      if (isImplicit) await this.#rollBackOwn(error)
+      throw error
+    }
+    if (isImplicit) await this.#runPart(ownership, COMMIT, 'end')
+    return results.flat()
+  }
+
+  async #runPart(ownership: OwnershipCheck, statement: Statement, kind: StatementKind): Promise<QueryResult> {
+    const isOpening = kind === 'begin' || kind === 'setting'
     const enterError = this.#enterError
-    if (isEnd) this.#enterError = undefined
+    if (isEnding(kind)) this.#enterError = undefined
     if (enterError && kind !== 'rollback') throw enterError
     const status = await this.#status()
     if (status === 'I') {
       if (this.#isEntered) this.#opening = []
       this.#isEntered = false
       if (kind === 'rows') return this.#runAutocommit(ownership, statement)
-    } else if (status === 'T' && !isEnd && kind !== 'opening') await this.#enterOnce(ownership)
+    } else if (status === 'T' && !isEnding(kind) && !isOpening) await this.#enterOnce(ownership)
     const result = await this.#write(statement)
-    if (kind === 'opening' && !this.#isEntered) this.#opening.push(statement)
-    if (isEnd) {
-      // After `and chain`, a new transaction is open, and needs its own check.
-      this.#isEntered = false
-      if (this.getTransactionStatus() === 'I') this.#opening = []
-    }
+    if (isOpening && !this.#isEntered) this.#opening.push(statement)
+    if (isEnding(kind)) this.#leave()
     return result
+  }
+
+  /** Called after a transaction has ended. With `and chain` a new one is open, and needs its own check. */
+  #leave(): void {
+    this.#isEntered = false
+    if (this.getTransactionStatus() === 'I') this.#opening = []
   }
 
   /** Wraps a single statement in a transaction, so that its rows cannot move to another shard until it commits. */
@@ -226,12 +277,22 @@ export class RoutedClient extends EventEmitter {
       await this.#commit()
       return result
     } catch (error) {
-      // Closing the connection also rolls back, and keeps later statements out of this transaction.
-      await this.#held?.query('rollback').catch(() => this.#releaseConnection(true))
+      await this.#rollBackOwn(error)
       throw error
     } finally {
       this.#opening = []
     }
+  }
+
+  /** Rolls back a transaction that the application did not begin. */
+  async #rollBackOwn(error: unknown): Promise<void> {
+    this.#enterError = undefined
+    this.#opening = []
+    // Closing the connection also rolls back, and keeps later statements out of this transaction.
+    const rolledBack = this.#held?.query('rollback').catch(() => this.#releaseConnection(true))
+    // After a timeout the statement is still running, so only the next one waits for the rollback.
+    if (isBroken(error)) this.#isStatusStale = true
+    else await rolledBack
   }
 
   async #enterOnce(ownership: OwnershipCheck): Promise<void> {
@@ -274,7 +335,7 @@ export class RoutedClient extends EventEmitter {
   }
 
   async #write(statement: Statement): Promise<QueryResult> {
-    if (COMMIT.test(statement.text) && (statement.values ?? []).length === 0) return this.#commit()
+    if (PLAIN_COMMIT.test(statement.text) && (statement.values ?? []).length === 0) return this.#commit()
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     this.#servers.recordStatement(client, statement.text)
@@ -328,25 +389,37 @@ export class RoutedClient extends EventEmitter {
    * Runs a cursor or a stream. It occupies a real connection until all rows are read, so that connection is kept until
    * `release`, instead of being borrowed for one statement.
    */
-  async #submit(query: Submittable): Promise<void> {
+  async #submit(stream: Stream, isClosed: () => boolean): Promise<void> {
+    const parts = this.#ownership === undefined ? [] : partsOf(stream.text ?? '')
+    const endAt = parts.findIndex(({ kind }) => isEnding(kind))
     if (this.#ownership !== undefined) {
-      const { text = '' } = query as { readonly text?: string }
-      if ((await this.#status()) === 'I' || kindOf(text) !== 'rows') {
+      const status = await this.#status()
+      if (status === 'I' || (endAt >= 0 && endAt < parts.length - 1)) {
         throw new DureError(
           'invalid',
           'rows may move to another shard while a cursor or stream reads them: use it inside a transaction of on(id)',
         )
       }
-      await this.#enterOnce(this.#ownership)
+      if (status === 'T') await this.#enterOnce(this.#ownership)
     }
     const { session } = this.#servers
     const { client, report } = await this.#hold()
-    this.#hasWritten = true
-    // A stream might write, but its WAL position cannot be recorded, because this class does not see when it ends. To
-    // preserve read-your-writes, send the session's first read after `release` to the primary. Before `release`, this
-    // client's reads use the stream's connection anyway.
-    if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
-    client.query(query)
+    if (isClosed()) return
+    // A stream might write, but this class does not see its result. To preserve read-your-writes, send the session's
+    // next read to the primary, and also the first one after `release`, when the stream has surely ended.
+    if (this.#route !== 'replica') {
+      this.#hasWritten = true
+      this.#afterStream = () => {
+        if (this.#hasWritten) session.markInDoubt(report.system)
+      }
+      this.#afterStream()
+    }
+    client.query(stream)
+    if (stream.read !== undefined) return
+    // Wait for a query that ends by itself, because it may end the transaction. It reports its own errors.
+    this.#isStatusStale = true
+    await this.#status().catch(() => undefined)
+    if (endAt >= 0) this.#leave()
   }
 
   #hold(): Promise<ServerConnection<PoolClient>> {
@@ -364,6 +437,7 @@ export class RoutedClient extends EventEmitter {
       return connected
     } catch (error) {
       this.#holding = undefined
+      this.#queue.failWaiting(error)
       throw error
     }
   }

@@ -54,7 +54,9 @@ export class StatementClassifier {
     )
     const named = (quality: string): readonly string[] =>
       rows.filter((row) => row[quality] === true).map(({ proname }) => proname as string)
-    this.#withoutSideEffects = new Set([...named('is_harmless'), ...WITHOUT_EFFECT])
+    // A process ID is used to cancel the client's later statements, so it must come from their connection.
+    const harmless = named('is_harmless').filter((name) => name !== 'pg_backend_pid')
+    this.#withoutSideEffects = new Set([...harmless, ...WITHOUT_EFFECT])
     this.#aggregates = new Set(named('is_gathering'))
     this.#cache.clear()
     this.#readAtMs = performance.now()

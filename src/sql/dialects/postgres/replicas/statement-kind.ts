@@ -1,37 +1,71 @@
-import { DureError } from '../../../../foundation/errors.ts'
-import { wordsOf } from './read-only-statement.ts'
+import { tokensOf, wordsOf } from './read-only-statement.ts'
 
 /**
- * What a statement needs on a shard. An `opening` one must precede the ownership check, which takes the transaction's
- * snapshot. `commit` and `rollback` need no check. An `inner` one gets no transaction of its own, so that the server
- * rejects it outside of one.
+ * How a statement affects a transaction. `end` is a commit or a prepare. A `setting` takes no snapshot. On a shard it
+ * therefore precedes the ownership check, which does.
  */
-export type StatementKind = 'opening' | 'commit' | 'rollback' | 'inner' | 'rows'
+export type StatementKind = 'begin' | 'setting' | 'end' | 'rollback' | 'savepoint' | 'rows'
+
+/** One statement of a query, or several consecutive ones of the kind `rows`. */
+export interface QueryPart {
+  readonly text: string
+  readonly kind: StatementKind
+}
 
 const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
-  [/^(begin|start|set|lock)\b/, 'opening'],
-  [/^(commit|end)\b/, 'commit'],
-  [/^(savepoint|release|prepare transaction|rollback (\w+ )?to)\b/, 'inner'],
-  [/^(rollback|abort)\b/, 'rollback'],
+  [/^(begin|start) /, 'begin'],
+  [/^(set|lock) /, 'setting'],
+  [/^((commit|end) |prepare transaction (?!as |\())/, 'end'],
+  [/^(savepoint|release|rollback (\w+ )?to) /, 'savepoint'],
+  [/^(rollback|abort) /, 'rollback'],
 ]
-const BOUNDARY = /^(begin|start|commit|end|rollback|abort|prepare transaction)\b/
+const ENDING_WORD = /\b(commit|rollback|abort|end|prepare)\b/i
+const ENDING_AFTER_SEMICOLON = /;\s*(commit|rollback|abort|end)\b/i
 
-/** Classifies a query. Throws if a part of it could run outside the transaction that holds the ownership check. */
-export function kindOf(text: string): StatementKind {
-  const words = [...wordsOf(text)]
-  if (words.includes('') && text.includes('/*'))
-    refuse('a nested or unterminated comment or quote: remove it')
-  const starts = words.flatMap((word, i) =>
-    word !== ';' && (i === 0 || words[i - 1] === ';') ? [words.slice(i, i + 3).join(' ')] : [],
-  )
-  if (starts.length === 1) return KINDS.find(([form]) => form.test(starts[0]!))?.[1] ?? 'rows'
-  // Nothing runs after a final `commit`.
-  if (starts.at(-1) === 'commit') starts.pop()
-  if (starts.some((start) => BOUNDARY.test(start)))
-    refuse('begin, commit or rollback among other statements: send each as a separate query')
-  return 'rows'
+export const isEnding = (kind: StatementKind): boolean => kind === 'end' || kind === 'rollback'
+
+/** Splits a query into at least one part. */
+export function partsOf(text: string): readonly QueryPart[] {
+  const parts: QueryPart[] = []
+  for (const statement of statementsOf(text)) {
+    const start = `${statement.words.slice(0, 3).join(' ')} `
+    const kind = KINDS.find(([form]) => form.test(start))?.[1] ?? 'rows'
+    const isContinued = kind === 'rows' && parts.at(-1)?.kind === 'rows'
+    parts.push({ kind, text: (isContinued ? parts.pop()!.text : '') + statement.text })
+  }
+  return parts.length > 0 ? parts : [{ text, kind: 'rows' }]
 }
 
-function refuse(found: string): never {
-  throw new DureError('invalid', `on(id) does not accept ${found}`)
+/** Whether a query would end the open transaction. */
+export function endsTransaction(text: string): boolean {
+  if (!ENDING_WORD.test(text)) return false
+  if (partsOf(text).some(({ kind }) => isEnding(kind))) return true
+  // Without `standard_conforming_strings`, the server accepts literals that the tokenizer does not.
+  return ENDING_AFTER_SEMICOLON.test(text) && [...wordsOf(text)].includes('')
 }
+
+/** Yields the statements that are not empty. A semicolon in a rule's actions or a function's body does not end one. */
+function* statementsOf(text: string): Iterable<{ readonly text: string; readonly words: readonly string[] }> {
+  let words: string[] = []
+  let from = 0
+  let depth = 0
+  let isInBody = false
+  for (const { word, end } of tokensOf(text)) {
+    if (word === ';' && depth === 0 && !isInBody) {
+      if (words.length > 0) yield { text: text.slice(from, end), words }
+      words = []
+      from = end
+      continue
+    }
+    const before = words.at(-1)
+    if (word === '(') depth++
+    else if (word === ')') depth--
+    else if (word === 'atomic' && before === 'begin' && depth === 0 && isRoutine(words)) isInBody = true
+    else if (word === 'end' && (before === ';' || before === 'atomic')) isInBody = false
+    words.push(word)
+  }
+  if (words.length > 0) yield { text: text.slice(from), words }
+}
+
+const isRoutine = (words: readonly string[]): boolean =>
+  /^create (or replace )?(function|procedure) /.test(words.slice(0, 5).join(' '))

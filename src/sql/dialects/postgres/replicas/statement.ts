@@ -1,4 +1,5 @@
 import type { PoolClient, QueryConfig, QueryResult } from 'pg'
+import { copyValues } from '../../../replicas/copy-values.ts'
 
 /** The arguments of pg's `query`, without the callback. */
 export interface Statement {
@@ -25,12 +26,30 @@ export function readArguments(
   return {
     statement: {
       text: String(typeof config === 'string' ? config : config.text),
-      config,
-      values: Array.isArray(values) ? values : undefined,
+      config: typeof config === 'string' ? config : copyConfig(config),
+      values: Array.isArray(values) ? copyValues(values) : undefined,
     },
     callback: last as Callback | undefined,
   }
 }
+
+/** Older releases of pg store the callback on the object that they get. `text` and `name` may be inherited getters. */
+function copyConfig(config: QueryConfig): QueryConfig {
+  const { text, name, values } = config
+  return { ...config, text, name, values: copyValues(values), callback: undefined } as QueryConfig
+}
+
+/** Whether pg sends the statement with the simple protocol, in which a query may hold several statements. */
+export function isSimple({ config, values }: Statement): boolean {
+  if (typeof config === 'string') return !values?.length
+  return !(values ?? config.values)?.length && !config.name
+}
+
+export const withText = ({ config }: Statement, text: string): Statement => ({
+  text,
+  config: typeof config === 'string' ? text : { ...config, text },
+  values: undefined,
+})
 
 export const send = (client: PoolClient, { config, values }: Statement): Promise<QueryResult> =>
   client.query(config as QueryConfig, values)
