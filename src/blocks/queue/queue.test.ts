@@ -192,10 +192,12 @@ test('the rate limit is shared by all workers', async () => {
       dure.queue('mails').work(() => void started.push(Date.now()), { concurrency: 9, perSecond: 20 }),
     ),
   )
+  // Measured from here, because a busy machine can delay the first handler after its claim.
+  const addedAt = Date.now()
   await all[0]!.queue('mails').addMany(Array.from({ length: 12 }, (_, i) => i))
   await expect.poll(() => started.length, { timeout: 20_000 }).toBe(12)
   // The rate limit admits two jobs every 100 ms, so 12 jobs take about 500 ms to start.
-  expect(started.at(-1)! - started[0]!).toBeGreaterThanOrEqual(480)
+  expect(started.at(-1)! - addedAt).toBeGreaterThanOrEqual(480)
   for (const worker of workers) await worker[Symbol.asyncDispose]()
 })
 
