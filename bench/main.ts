@@ -30,8 +30,8 @@ async function main(args: readonly string[]): Promise<number> {
   const directory = mkdtempSync(join(options.directory ?? tmpdir(), 'dure-bench-'))
   // Ending the process ends its children, whose exit handlers kill by process id.
   const removeDirectory = () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
-  // Each child process adds an exit handler, and a load may have more than ten of them.
-  process.setMaxListeners(50)
+  // Each child process adds an exit handler, and a load may have dozens of them.
+  process.setMaxListeners(100)
   process.once('exit', removeDirectory)
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => process.exit(EXIT_INTERRUPTED))

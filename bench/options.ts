@@ -7,7 +7,7 @@ import {
   WORKER_ROWS,
 } from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              the summary: all headline ratios in one table, in under 15 minutes
+export const HELP = `npm run bench                              the summary: all headline ratios in one table, in under 20 minutes
 npm run bench -- --output before.json      the same, kept as a baseline
 npm run bench -- --baseline before.json    the same, with a mark on each ratio that got worse
 npm run bench -- --quick --rows speed      a short run of one part, to check the setup
@@ -34,6 +34,7 @@ Benchmarks
   spans         CPU time of a span, and the memory of a node that collects 2,000 a second
   traces        the example shop's order rate, with and without tracing
   postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, advisory locks and DBOS
+  postgres-clients  1, 8 and 32 client processes on PostgreSQL with a 3 ms flush, against pg-boss and DBOS (needs cc)
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
   events        events published at fixed rates and handled by a group, against Kafka
   idle-groups   the CPU use of a client and three nodes while 1,000 consumer groups wait for events
@@ -62,8 +63,8 @@ Options
                            ${SUMMARY_PARTS.slice(6).join(', ')} (all)
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
-  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
+  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-clients, events, verify), kills (failover), seeds (simulator)
+  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-clients, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths that the goals specify
   --directory PATH         where data directories go (the system's temporary directory)

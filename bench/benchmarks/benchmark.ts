@@ -21,6 +21,7 @@ export const SUMMARY_PARTS = [
   'workers',
   'postgres-jobs',
   'postgres-locks-sagas',
+  'postgres-clients',
 ] as const
 export type SummaryPart = (typeof SUMMARY_PARTS)[number]
 

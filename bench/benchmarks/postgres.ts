@@ -66,7 +66,7 @@ export async function measureLocksAndSagas(cases: readonly Case[], settings: Set
 }
 
 /** One row for each load. Dure's figure is the first of its load. */
-function formatFigures(figures: readonly Figure[]): string {
+export function formatFigures(figures: readonly Figure[]): string {
   const rows = [...new Set(figures.map(({ load }) => load))].map((name) => {
     const [dure, ...others] = figures.filter(({ load }) => load === name)
     const peers = others.map(({ library, value }) => `${library} ${formatNumber(value)}`)

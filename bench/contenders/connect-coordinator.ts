@@ -26,6 +26,10 @@ export async function connectCoordinator(to: CoordinatorTarget): Promise<Coordin
       return (await import('./dure/dure-coordinator.ts')).openDure({ engine: postgres({ url: to.url }) })
     case 'dure-postgres-sagas':
       return (await import('./dure/dure-sagas.ts')).openDureSagas({ engine: postgres({ url: to.url }) })
+    case 'dure-postgres-jobs':
+      return (await import('./dure/dure-single-jobs.ts')).openDureSingleJobs(to.url)
+    case 'pg-boss':
+      return (await import('./postgres/pg-boss-single-jobs.ts')).connectPgBossSingleJobs(to.url)
     case 'advisory-locks':
       return (await import('./postgres/advisory-locks.ts')).connectAdvisoryLocks(to.url)
     case 'dbos':

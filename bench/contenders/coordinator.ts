@@ -3,9 +3,10 @@ import type { Target } from './contender.ts'
 
 /**
  * The measured operations: acquire and release a lock; write two keys atomically; read and write those keys in a
- * transaction; add a job; add a job and wait until a worker starts it; run a saga of three empty steps to its end.
+ * transaction; add a job; add a job and wait until a worker starts it; run a saga of three empty steps to its end;
+ * claim and complete a job of a backlog; the same, with the completion in an SQL transaction.
  */
-export type Work = 'lock' | 'commit' | 'transact' | 'add' | 'job' | 'saga'
+export type Work = 'lock' | 'commit' | 'transact' | 'add' | 'job' | 'saga' | 'complete' | 'confirm'
 
 /** A client that performs these operations. */
 export interface Coordinator {
@@ -26,4 +27,10 @@ export type CoordinatorTarget =
   | { readonly store: PostgresStore; readonly url: string }
 
 /** The contenders on PostgreSQL: Dure's blocks and their alternatives. */
-export type PostgresStore = 'dure-postgres-locks' | 'dure-postgres-sagas' | 'advisory-locks' | 'dbos'
+export type PostgresStore =
+  | 'dure-postgres-locks'
+  | 'dure-postgres-sagas'
+  | 'dure-postgres-jobs'
+  | 'advisory-locks'
+  | 'dbos'
+  | 'pg-boss'

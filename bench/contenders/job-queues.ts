@@ -1,5 +1,9 @@
 import type pg from 'pg'
 
+export const JOB = { to: 'user@example.com', template: 'welcome' }
+/** The queue of the clients that add or complete one job for each call. */
+export const SINGLE_JOBS_QUEUE = 'single'
+
 export type JobLibrary = 'Dure' | 'graphile-worker' | 'pg-boss' | 'Dure on a cluster' | 'BullMQ'
 
 export interface JobTarget {

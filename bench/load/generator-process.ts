@@ -2,6 +2,7 @@
  * The load generator. It runs in its own process, so that it shares no event loop with the servers or the harness.
  * `LoadGenerator` starts it and sends it commands over IPC. It exits when that channel closes.
  */
+import { flushCompileCache } from 'node:module'
 import { unreachable } from '../../src/foundation/assert.ts'
 import { connect } from '../contenders/connect.ts'
 import { connectCoordinator } from '../contenders/connect-coordinator.ts'
@@ -73,8 +74,11 @@ async function obey(order: Order): Promise<Answer> {
         result: await keepAlive(connected(), leases, order.load, order.serverPids),
       }
     case 'connect-coordinators':
+      for (const coordinator of coordinators) await coordinator.close()
       coordinators = []
       for (let i = 0; i < order.clients; i++) coordinators.push(await connectCoordinator(order.target))
+      // Node writes this cache on exit, but a generator is killed. Later generators start much faster with it.
+      flushCompileCache()
       return { kind: 'connected' }
     case 'coordinate':
       return { kind: 'measured', result: await coordinate(coordinators, order.load, order.serverPids) }

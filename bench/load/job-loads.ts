@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
-import type { JobQueues, Tuning } from '../contenders/job-queues.ts'
+import { JOB, type JobQueues, type Tuning } from '../contenders/job-queues.ts'
 import { execute } from '../contenders/postgres/execute.ts'
 import { median } from '../measurement/median.ts'
 import { machineTimeMs } from './counting-worker.ts'
@@ -8,7 +8,6 @@ import type { CallLoad } from './load.ts'
 import type { LoadGenerator } from './load-generator.ts'
 import { measureCalls } from './measure-calls.ts'
 
-const JOB = { to: 'user@example.com', template: 'welcome' }
 const JOBS_PER_BULK_CALL = 10_000
 /** A drain that takes longer is stopped, and its rate is that of the jobs handled until then. */
 const DRAIN_MS_MAX = 10_000

@@ -71,7 +71,7 @@ export class LoadGenerator implements AsyncDisposable {
     clients: number,
   ): Promise<LoadGenerator> {
     const generator = new LoadGenerator(loaded)
-    await generator.#order({ kind: 'connect-coordinators', target, clients }, GRACE_MS)
+    await generator.connectCoordinators(target, clients)
     return generator
   }
 
@@ -118,6 +118,11 @@ export class LoadGenerator implements AsyncDisposable {
 
   keepAlive(load: KeepAliveLoad): Promise<RateResult> {
     return this.#measure({ kind: 'keep-alive', load, serverPids: this.#contender.pids })
+  }
+
+  /** Closes the clients of `coordinate`, and opens the given number of new ones. */
+  async connectCoordinators(target: CoordinatorTarget, clients: number): Promise<void> {
+    await this.#order({ kind: 'connect-coordinators', target, clients }, GRACE_MS)
   }
 
   coordinate(load: CoordinationLoad): Promise<RateResult> {

@@ -1,5 +1,6 @@
 import { type MeasuredCase, measureSubjects } from '../benchmarks/measure-subjects.ts'
 import { measureJobLibraries, measureLocksAndSagas } from '../benchmarks/postgres.ts'
+import { CLIENT_LOADS, clientLoadName, measureClients } from '../benchmarks/postgres-clients.ts'
 import type { Figure } from '../benchmarks/postgres-jobs.ts'
 import { startQueues } from '../benchmarks/queue.ts'
 import { drainWith } from '../benchmarks/workers.ts'
@@ -8,6 +9,7 @@ import { definePart, type Part, shortened } from './part.ts'
 import type { RowDefinition } from './row.ts'
 
 const JOB_PEERS = ['graphile-worker', 'pg-boss']
+const CLIENT_PROCESSES = [32, 8]
 
 const QUEUE_CASES = [
   { name: 'Embedded: enqueue, 1 in flight', work: 'add', inFlight: 1, isContended: false },
@@ -79,9 +81,17 @@ export const JOB_PARTS = {
       ...onPostgres('sagas, 64 in flight', 'sagas, 64 in flight', ['DBOS']),
     ],
   }),
+  'postgres-clients': definePart<readonly Figure[]>({
+    measure: (settings) => measureClients(CLIENT_PROCESSES, settings),
+    rows: CLIENT_LOADS.flatMap(({ name, peer }) =>
+      CLIENT_PROCESSES.map((processes) => clientLoadName(name, processes)).flatMap((load) =>
+        onPostgres(load, load, [peer]),
+      ),
+    ),
+  }),
 }
 
-/** One row for each peer. `measured` is the name of the load in the `postgres` benchmark. */
+/** One row for each peer. `measured` is the name of the load in its benchmark. */
 function onPostgres(
   title: string,
   measured: string,

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import type pg from 'pg'
 import type { JobQueues, Tuning } from '../job-queues.ts'
 
 /** The part of pg-boss that is used here: the project is type-checked without its types. */
@@ -8,6 +9,8 @@ interface PgBoss {
   createQueue(name: string, options: object): Promise<void>
   send(name: string, data: object, options?: object): Promise<unknown>
   insert(name: string, jobs: readonly object[]): Promise<unknown>
+  fetch(name: string): Promise<readonly { readonly id: string }[]>
+  complete(name: string, id: string, data?: null, options?: object): Promise<unknown>
   work(name: string, options: object, handler: (jobs: readonly unknown[]) => Promise<void>): Promise<unknown>
   offWork(name: string, options: object): Promise<void>
   stop(options: object): Promise<void>
@@ -22,11 +25,21 @@ const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
   latency: POLLING,
 }
 
-export async function connectPgBoss(url: string): Promise<JobQueues> {
+export async function startPgBoss(options: object): Promise<PgBoss> {
   const { PgBoss } = createRequire(import.meta.url)('pg-boss') as { PgBoss: new (options: object) => PgBoss }
-  const boss = new PgBoss({ connectionString: url, max: CONNECTIONS, useListenNotify: true, schedule: false })
+  const boss = new PgBoss({ ...options, schedule: false })
   boss.on('error', (error) => console.error(error))
   await boss.start()
+  return boss
+}
+
+/** The options that make a call part of the open transaction of `client`. */
+export const inTransaction = (client: pg.Client): object => ({
+  db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) },
+})
+
+export async function connectPgBoss(url: string): Promise<JobQueues> {
+  const boss = await startPgBoss({ connectionString: url, max: CONNECTIONS, useListenNotify: true })
   return {
     // PostgreSQL serializes commits that notify, so notifications are on only where they help.
     create: (queue, tuning) => boss.createQueue(queue, { partition: true, notify: tuning === 'latency' }),
@@ -36,10 +49,7 @@ export async function connectPgBoss(url: string): Promise<JobQueues> {
         queue,
         all.map((data) => ({ data })),
       ),
-    addInTransaction: (client, queue, data) =>
-      boss.send(queue, data, {
-        db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) },
-      }),
+    addInTransaction: (client, queue, data) => boss.send(queue, data, inTransaction(client)),
     async work(queue, tuning, handler) {
       const options =
         typeof tuning === 'string'
