@@ -1,7 +1,6 @@
 import type { Client } from 'pg'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { EngineLog } from '../../ports/key-value/engine.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
@@ -19,7 +18,7 @@ import { explainPrivileges, migrate, type RunSql } from './schema/migration.ts'
 import { OTHER_STORE } from './schema/origin.ts'
 import { FORMAT } from './schema/schema-sql.ts'
 import { CONNECT_MS, openServers, type Row, runStatement, type Server } from './server.ts'
-import { type Warn, warnTo } from './warnings.ts'
+import { type EngineLog, type Warn, warnTo } from './warnings.ts'
 
 const PREPARE_MS = 30_000
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }

@@ -1,7 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
-import type { EngineLog } from '../../ports/key-value/engine.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
   CallOptions,
@@ -61,6 +60,7 @@ import { serialized } from './serialized-transaction.ts'
 import { ShortRanges } from './short-ranges.ts'
 import { Snapshots } from './snapshots.ts'
 import { Staging } from './staging.ts'
+import type { EngineLog } from './warnings.ts'
 import { errorOf, Writes } from './writes.ts'
 
 const CLOSE_MS = 2_000

@@ -1,4 +1,6 @@
-import type { EngineLog } from '../../ports/key-value/engine.ts'
+import type { Logger } from '../../foundation/logger.ts'
+
+export type EngineLog = Pick<Logger, 'warn'>
 
 /** The code of each process warning, by the name of its log event. */
 const CODES = {

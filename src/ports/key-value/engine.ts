@@ -1,4 +1,4 @@
-import type { LogFields } from '../../foundation/logger.ts'
+import type { Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from './key-value-store.ts'
 
 /**
@@ -14,11 +14,9 @@ import type { KeyValueStore } from './key-value-store.ts'
 export interface Engine {
   /** The name shown in messages and tables. It equals `guarantees.engine` of the engine's stores. */
   readonly name: string
-  /** Opens a new client of the same data on each call. Closing a client releases only the resources opened for it. */
-  open(options?: { readonly log?: EngineLog | undefined }): Promise<KeyValueStore>
-}
-
-/** Where an engine reports a problem that no call can throw. It never throws. */
-export interface EngineLog {
-  warn(fields: LogFields & { readonly event: string }, message: string): void
+  /**
+   * Opens a new client of the same data on each call. Closing a client releases only the resources opened for it. `log`
+   * receives the problems that no call can throw.
+   */
+  open(options?: { readonly log?: Pick<Logger, 'warn'> | undefined }): Promise<KeyValueStore>
 }
