@@ -3,7 +3,7 @@ import { limits } from './limits.ts'
 
 /** Maximum number of keys in one call of `KeyValueStore.getEach`. */
 export const GET_EACH_KEYS_MAX = 1_024
-/** Maximum number of concurrent single reads for one call, so that even the largest values fit in a send buffer. */
+/** Maximum number of concurrent reads of values of unknown size, so that even the largest fit in a send buffer. */
 export const GETS_IN_FLIGHT_MAX = 16
 
 type Keys = readonly Uint8Array[]

@@ -300,13 +300,16 @@ export class Dispatcher {
     const halfwayMs = (runtime.clock.monotonicMs() + open.deadlineMs) / 2
     serveEach(
       request,
-      (get, reply) => {
-        if (!requests.isOpen(open)) return
-        const local = readLocally?.(get.key)
-        if (local !== undefined) return reply(local)
-        this.#dispatch(get, to, hops, open.deadlineMs - runtime.clock.monotonicMs(), reply, caller)
+      {
+        get: (get, reply) => {
+          if (!requests.isOpen(open)) return
+          const local = readLocally?.(get.key)
+          if (local !== undefined) return reply(local)
+          this.#dispatch(get, to, hops, open.deadlineMs - runtime.clock.monotonicMs(), reply, caller)
+        },
+        localBytes: (key) => leaderless.localBytes(key),
+        isLate: () => runtime.clock.monotonicMs() >= halfwayMs,
       },
-      () => runtime.clock.monotonicMs() >= halfwayMs,
       (response) => requests.finish(open, response),
     )
   }

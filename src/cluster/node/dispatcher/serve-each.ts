@@ -7,14 +7,24 @@ import type { Reply } from '../routing/open-requests.ts'
 /** A response ends with the value that reaches this size. The client then asks for the remaining keys. */
 const RESPONSE_BYTES_MAX = 2 << 20
 
+interface KeyReader {
+  /** May respond at once or later. */
+  get(request: Extract<Request, { kind: 'get' }>, reply: Reply): void
+  /** The size of the key's value on this node, if it has one. */
+  localBytes(key: Uint8Array): number | undefined
+  isLate(): boolean
+}
+
 /**
- * Serves a `get-each` request by passing each key to `get`, which may respond at once or later. Once `isLate`, it
- * responds with the leading keys that it has, because a timeout would discard them and the retry would start over.
+ * Serves a `get-each` request by passing each key to `get`. It reads as many keys concurrently as should fit in the
+ * response, judging by the mean size so far: reading all at once could overflow other nodes' send buffers.
+ *
+ * Once `isLate`, it responds with the leading keys that it has, because a timeout would discard them and the retry
+ * would start over.
  */
 export function serveEach(
   { keys, consistency, requirements }: GetEachRequest,
-  get: (request: Extract<Request, { kind: 'get' }>, reply: Reply) => void,
-  isLate: () => boolean,
+  { get, localBytes, isLate }: KeyReader,
   reply: Reply,
 ): void {
   if (keys.length > GET_EACH_KEYS_MAX)
@@ -29,6 +39,8 @@ export function serveEach(
   // The number of leading keys that have their response, and the size of those responses.
   let complete = 0
   let sizeBytes = 0
+  let samples = 0
+  let sampledBytes = 0
   let isAdvancing = false
   let isOver = false
 
@@ -38,20 +50,30 @@ export function serveEach(
     reply(response)
   }
   const respond = (): void => finish({ status: 'each', responses: responses.slice(0, complete) })
+  const sample = (bytes: number | undefined): void => {
+    if (bytes === undefined) return
+    samples++
+    sampledBytes += bytes
+  }
+  const hasRoom = (): boolean =>
+    started < complete + GETS_IN_FLIGHT_MAX ||
+    (samples > 0 && started * (sampledBytes / samples) < RESPONSE_BYTES_MAX)
   const start = (at: number): void => {
     const request = { kind: 'get', key: keys[at]!, consistency } as const
     get(requirements ? { ...request, requirements: requirements[at]! } : request, (response) => {
       if (response.status !== 'value' && response.status !== 'rows') return finish(response)
       responses[at] = response
+      sample(responseBytes(response))
       if (!isAdvancing) advance()
     })
+    if (responses[at] === undefined) sample(localBytes(request.key))
   }
   const advance = (): void => {
     isAdvancing = true
     while (!isOver) {
       if (complete === keys.length || sizeBytes >= RESPONSE_BYTES_MAX) respond()
       else if (responses[complete] !== undefined) sizeBytes += responseBytes(responses[complete++]!)
-      else if (started < Math.min(keys.length, complete + GETS_IN_FLIGHT_MAX)) start(started++)
+      else if (started < keys.length && hasRoom()) start(started++)
       else break
     }
     isAdvancing = false

@@ -231,6 +231,16 @@ test.for(['leaderless', 'quorum'] as const)(
   },
 )
 
+test('a quorum getMany of 1,000 keys takes about as long as concurrent gets', async () => {
+  const { cluster, data } = await setUp('quorum')
+  const keys = Array.from({ length: 1_000 }, (_, i) => KEYS[i % KEYS.length]!)
+  const startMs = cluster.world.nowMs
+  const expected = await Promise.all(keys.map((key) => data.get(key)))
+  const getsEndMs = cluster.world.nowMs
+  expect(await data.getMany(keys)).toEqual(expected)
+  expect(cluster.world.nowMs - getsEndMs).toBeLessThan(2 * (getsEndMs - startMs))
+})
+
 test('getMany fails for the keys whose only replica is dead, instead of reporting them absent', async () => {
   const { cluster, follower, dure, load } = await setUp('ordinary', { deadAfterMs: 5_000 })
   await dure.createKeyspace('single', { copies: 1, write: 1, read: 1 })

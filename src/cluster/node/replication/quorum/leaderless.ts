@@ -264,6 +264,11 @@ export class Leaderless {
     return settings && this.#coordinator.localReader(request, settings)
   }
 
+  /** The size of the key's value in this node's replica, which may be stale. */
+  localBytes(key: Uint8Array): number | undefined {
+    return this.#replicaTable.get(key)?.value?.length
+  }
+
   get ringName(): string {
     return this.#preferenceLists.names
   }
