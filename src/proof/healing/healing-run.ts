@@ -4,10 +4,11 @@ import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import type { GroupId, NodeId } from '../../foundation/ids.ts'
 import { roundRobinZone } from '../../protocols/placement/zones.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
+import { isDeleted } from '../operations/keyspace-kinds.ts'
 import { SimulatedOperator } from '../operations/simulated-operator.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
-import { KeyspaceLoad } from './keyspace-load.ts'
-import { missingRedundancy } from './missing-redundancy.ts'
+import { KeyspaceLoad, replicasOf } from './keyspace-load.ts'
+import { type LiveNode, missingRedundancy, type Writes } from './missing-redundancy.ts'
 
 const DEAD_AFTER_MS = 2_000
 /** The approximate time from a failure to the start of the rebuild. */
@@ -127,8 +128,13 @@ export class HealingRun {
   }
 
   async #survive(fault: () => Promise<void>): Promise<void> {
+    const earlier = this.#leaderlessWrites()
     await this.load.during(async () => {
       await fault()
+      await this.#until(() => this.#unfinishedWork())
+      // Checked at once, because periodic anti-entropy soon hides a rebuild that skipped rows.
+      const missing = missingRedundancy(earlier, this.#liveTables())
+      if (missing !== undefined) throw new BrokenInvariant('a finished rebuild has copied every row', missing)
       await this.#untilRedundant()
     })
     this.#note('healed')
@@ -137,9 +143,24 @@ export class HealingRun {
     await this.#untilRedundant()
   }
 
-  async #untilRedundant(): Promise<void> {
+  /** The writes that replicated leaderless keyspaces hold now. */
+  #leaderlessWrites(): readonly Writes[] {
+    return this.load.available
+      .filter(({ kind }) => kind.settings?.copy === 'quorum' && replicasOf(kind) > 1)
+      .map((ledger) => ({
+        kind: ledger.kind,
+        acknowledged: ledger.acknowledged.filter((id) => !ledger.isRemoved(id) && !isDeleted(id)),
+        isRemoved: () => false,
+      }))
+  }
+
+  #untilRedundant(): Promise<void> {
+    return this.#until(() => this.#unfinishedWork() ?? this.#missingRedundancy())
+  }
+
+  async #until(obstacle: () => string | undefined): Promise<void> {
     const deadlineMs = this.#world.nowMs + HEALING_MS_MAX
-    while ((this.#unfinishedWork() ?? this.#missingRedundancy()) !== undefined) {
+    while (obstacle() !== undefined) {
       if (this.#world.nowMs > deadlineMs)
         throw new BrokenInvariant(
           'redundancy is restored',
@@ -159,13 +180,17 @@ export class HealingRun {
     return undefined
   }
 
-  #missingRedundancy(): string | undefined {
-    const nodes = this.#live.map(({ nodeId: id, groups }) => ({
+  #liveTables(): readonly LiveNode[] {
+    return this.#live.map(({ nodeId: id, groups }) => ({
       id,
       zone: this.#zoneOf(id),
       isVoter: groups[0]!.raft.membership.voters.includes(id),
       tables: [...this.#operator.nodes.tablesOf(id)].filter(([group]) => this.#isReplica(id, group)),
     }))
+  }
+
+  #missingRedundancy(): string | undefined {
+    const nodes = this.#liveTables()
     const voters = nodes.filter(({ isVoter }) => isVoter).length
     const expected = Math.min(this.#voterCount, nodes.length)
     if (voters !== expected) return `${voters} live nodes vote, instead of ${expected}`

@@ -17,12 +17,14 @@ export interface LiveNode {
   readonly tables: readonly (readonly [GroupId, Table])[]
 }
 
+export type Writes = Pick<Ledger<KeyspaceKind>, 'kind' | 'acknowledged' | 'isRemoved'>
+
 /**
  * Looks for each acknowledged write in the tables of the live nodes, without asking the cluster where it should be.
  * Describes the first one that is on too few nodes or in too few zones, or that is stored although it was deleted.
  */
 export function missingRedundancy(
-  ledgers: readonly Ledger<KeyspaceKind>[],
+  ledgers: readonly Writes[],
   nodes: readonly LiveNode[],
 ): string | undefined {
   const voters = nodes.filter(({ isVoter }) => isVoter)
