@@ -116,7 +116,7 @@ async function openStore({
   if (connect !== undefined) {
     const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
     const source = tls !== undefined && { tls: { current: () => tls } }
-    return connectRemote({ addresses: connect, token, ...source })
+    return connectRemote({ addresses: connect, token, logger: new Log(logger ?? nodeTime.logger), ...source })
   }
   const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
   const store = await openDirectory(directory as string, logger)

@@ -1,5 +1,6 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { Logger } from '../../foundation/logger.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
 import { isOutage, withLostMajority } from '../wire/lost-majority.ts'
@@ -12,6 +13,7 @@ export interface CallDependencies {
   readonly runtime: Runtime
   transport: Transport
   isClosed: boolean
+  readonly logger?: Logger | undefined
 }
 
 /**

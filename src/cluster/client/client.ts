@@ -1,5 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import { type GroupId, sessionId } from '../../foundation/ids.ts'
+import type { Logger } from '../../foundation/logger.ts'
 import { decodeSettings, settingsKey } from '../../ports/cluster/keyspace-settings.ts'
 import { type MemberReplicas, SURVEY_NAME, type SurveyRequest } from '../../ports/cluster/replica-survey.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
@@ -87,10 +88,10 @@ export class Client {
   readonly #writes: SessionWrites
   readonly #group: GroupId
 
-  constructor(runtime: Runtime, transport: Transport, group = FIRST_GROUP) {
+  constructor(runtime: Runtime, transport: Transport, group = FIRST_GROUP, logger?: Logger) {
     this.#group = group
     const expiring = group === FIRST_GROUP ? new ExpiringWrites(runtime.clock, transport) : transport
-    this.#dependencies = { runtime, transport: expiring, isClosed: false }
+    this.#dependencies = { runtime, transport: expiring, isClosed: false, logger }
     this.#writes = new SessionWrites(this.#dependencies)
     this.leases = new LeaseCalls(this.#dependencies, this.#writes)
     this.renewer = new LeaseRenewer(this.#dependencies)
@@ -98,7 +99,8 @@ export class Client {
 
   /** Creates a client for another Raft group. It shares this client's connections, but has its own session. */
   toGroup(group: GroupId): Client {
-    return new Client(this.#dependencies.runtime, this.#dependencies.transport.toGroup(group), group)
+    const { runtime, transport, logger } = this.#dependencies
+    return new Client(runtime, transport.toGroup(group), group, logger)
   }
 
   get(

@@ -1,11 +1,14 @@
 import type { DureError } from '../../../foundation/errors.ts'
+import type { Logger } from '../../../foundation/logger.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
 import { parseAddress } from '../../../runtime/node/network/address.ts'
 import type { TlsSource } from '../../../runtime/node/network/tls.ts'
 import { createNodeRuntime, type NodeRuntime } from '../../../runtime/node/node-runtime.ts'
+import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 import { Client } from '../client.ts'
 import { ClientStore } from '../client-store.ts'
+import { FIRST_GROUP } from '../group-suffix.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
 export const remoteGuarantees: Guarantees = {
@@ -32,6 +35,8 @@ export interface RemoteOptions {
   readonly token?: string | undefined
   /** Sends every request to the first address, to inspect a single node. */
   readonly pinned?: boolean
+  /** Receives warnings. By default they go to stderr. */
+  readonly logger?: Logger | undefined
 }
 
 /**
@@ -45,7 +50,8 @@ export async function connectRemote(options: RemoteOptions): Promise<ClientStore
   // Reject malformed addresses here rather than at the first call.
   options.addresses.forEach(parseAddress)
   const { runtime, transport } = await openTransport(options)
-  return new ClientStore(runtime, new Client(runtime, transport), remoteGuarantees, () => runtime.close())
+  const client = new Client(runtime, transport, FIRST_GROUP, options.logger ?? nodeTime.logger)
+  return new ClientStore(runtime, client, remoteGuarantees, () => runtime.close())
 }
 
 /** Creates the network and the transport of a client. The caller closes the runtime. */

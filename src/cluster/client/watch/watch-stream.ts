@@ -41,6 +41,8 @@ const OVERLOADED_OPENING_MS = 4_000
  * watch, because a node may still count the watches of a broken connection toward its limit.
  */
 const OVERLOADED_RESUMING_MS = 30_000
+/** A watch that no node has served for this long is logged, and again after each such interval. */
+const STALLED_MS = 30_000
 
 /** A watch that is open on one node. A `WatchStream` opens a new subscription each time it reconnects. */
 interface Subscription {
@@ -75,6 +77,8 @@ export class WatchStream {
   #timer: Timer | undefined
   #failures = 0
   #overloadedSinceMs: number | undefined
+  #warnAtMs: number | undefined
+  #lastRefusal: string | undefined
   #waitsForRoom = false
   #isReady = false
   #isOver = false
@@ -144,6 +148,7 @@ export class WatchStream {
         this.#failures = 0
         this.#open()
       } else if (error!.retryable && error!.code !== 'overloaded') {
+        this.#lastRefusal = error!.message
         this.#later(() => this.#findPosition(), error!.retryAfterMs ?? 0)
       } else {
         this.#fail(error!)
@@ -193,6 +198,8 @@ export class WatchStream {
     if (subscription !== this.#subscription) return
     subscription.heardMs = this.#nowMs()
     this.#overloadedSinceMs = undefined
+    this.#warnAtMs = undefined
+    this.#lastRefusal = undefined
     // Ignore a message whose sequence number has already been processed.
     if (sequence < subscription.next) return
     if (sequence > subscription.next) {
@@ -270,6 +277,7 @@ export class WatchStream {
     if (subscription !== this.#subscription) return
     // The node has already ended the watch, so drop the handle instead of sending a request to end it.
     subscription.watch = undefined
+    this.#lastRefusal = reason.message
     if (reason.code === 'overloaded') return this.#overloaded(subscription, reason)
     if (reason.retryable) return this.#resumeElsewhere(subscription, false, reason.retryAfterMs)
     const { code, message, outcome } = reason
@@ -320,6 +328,7 @@ export class WatchStream {
   }
 
   #later(run: () => void, atLeastMs: number): void {
+    this.#warnIfStalled()
     const delayMs = Math.max(
       atLeastMs,
       backoffMs(RETRY_BACKOFF, this.#failures++, this.#dependencies.runtime.random.next()),
@@ -328,6 +337,16 @@ export class WatchStream {
     this.#timer = this.#dependencies.runtime.timer(delayMs, () => {
       if (!this.#isOver) run()
     })
+  }
+
+  #warnIfStalled(): void {
+    this.#warnAtMs ??= this.#nowMs() + STALLED_MS
+    if (this.#nowMs() < this.#warnAtMs) return
+    this.#warnAtMs = undefined
+    this.#dependencies.logger?.warn(
+      { event: 'watch-stalled' },
+      `no node has served a watch for ${STALLED_MS / 1000} s (${this.#lastRefusal ?? 'no response'}); it keeps retrying: check that this process can reach a node with a replica`,
+    )
   }
 
   #fail(error: DureError): void {

@@ -25,6 +25,7 @@ let world: Simulation
 let transport: ScriptedTransport
 let client: Client
 let store: ClientStore
+let warnings: string[]
 
 beforeEach(() => {
   world = new Simulation({ seed: 1 })
@@ -39,7 +40,9 @@ beforeEach(() => {
       watch: true,
       leases: true,
     } as const
-    client = new Client(runtime, transport)
+    warnings = []
+    const warn = (_: unknown, message: string) => warnings.push(message)
+    client = new Client(runtime, transport, undefined, { warn, error: warn })
     store = new ClientStore(runtime, client, guarantees)
   })
   world.run({ untilMs: 0 })
@@ -383,4 +386,20 @@ describe('a watch that nodes refuse as overloaded', () => {
     }
     await expect(ready).rejects.toMatchObject({ code: 'overloaded' })
   })
+})
+
+test('a watch that no node serves is logged with the reason, but a short interruption is not', () => {
+  opened()
+  const refuse = (seconds: number) => {
+    for (let i = 0; i < seconds; i++) {
+      subscription().ended(errorResponse('not-leader', 'partition 3 is on other nodes', { retryable: true }))
+      passMs(1_001)
+    }
+  }
+  refuse(20)
+  subscription().received(...batch(1, [], position(10)))
+  refuse(20)
+  expect(warnings).toEqual([])
+  refuse(20)
+  expect(warnings).toEqual([expect.stringContaining('for 30 s (partition 3 is on other nodes)')])
 })
