@@ -9,6 +9,9 @@ const STABLE_MS_MAX = 30_000
 interface MemberTimes {
   /** How long this node has missed the member while leading, summed over its terms. */
   silentMs: number
+  /** The same, but summed until the member has responded steadily, so that the outages of a crash loop add up. */
+  missedMs: number
+  steadyMs: number
   downMs: number
   upMs: number
 }
@@ -35,7 +38,10 @@ export class FailureDetector {
     heard?: readonly NodeId[],
   ): void {
     this.#times = new Map(
-      members.map((node) => [node, this.#times.get(node) ?? { silentMs: 0, downMs: 0, upMs: 0 }]),
+      members.map((node) => [
+        node,
+        this.#times.get(node) ?? { silentMs: 0, missedMs: 0, steadyMs: 0, downMs: 0, upMs: 0 },
+      ]),
     )
     for (const [node, times] of this.#times) {
       if (down.includes(node)) {
@@ -45,6 +51,11 @@ export class FailureDetector {
       } else times.upMs += elapsedMs
       if (times.upMs >= this.#stableMs) times.downMs = 0
       if (heard !== undefined) times.silentMs = heard.includes(node) ? 0 : times.silentMs + elapsedMs
+      if (heard?.includes(node) === false) {
+        times.missedMs += elapsedMs
+        times.steadyMs = 0
+      } else times.steadyMs += elapsedMs
+      if (times.steadyMs >= this.#stableMs) times.missedMs = 0
     }
   }
 
@@ -57,8 +68,9 @@ export class FailureDetector {
   verdict(health: MemberHealth): MemberHealth {
     const down: NodeId[] = []
     const dead: NodeId[] = []
-    for (const [node, { silentMs, downMs, upMs }] of this.#times) {
-      const isDown = health.down.includes(node) ? silentMs > 0 : silentMs >= DOWN_AFTER_MS
+    for (const [node, { silentMs, missedMs, downMs, upMs }] of this.#times) {
+      const isDown =
+        silentMs > 0 && (health.down.includes(node) || Math.max(silentMs, missedMs) >= DOWN_AFTER_MS)
       const isDead = health.dead.includes(node)
         ? silentMs > 0 || upMs < this.#stableMs
         : isDown && downMs >= this.#deadAfterMs && !health.isPaused

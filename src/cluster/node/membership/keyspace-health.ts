@@ -172,9 +172,11 @@ export class KeyspaceHealth {
   #assessLeaderless(name: string, settings: KeyspaceSettings): Assessment {
     const health = this.#leaderless.healthOf(name, (node) => this.#live.includes(node))
     const live = health.liveReplicas
-    const progress = this.#leaderless.rebuildProgress
+    const replicated = this.#assessReplicated(name, settings, live, this.#voters)
+    // Without a free node, a change of the ring cannot add a replica.
+    const progress = replicated.candidates > live ? this.#leaderless.rebuildProgress : undefined
     return {
-      ...this.#assessReplicated(name, settings, live, this.#voters),
+      ...replicated,
       outage: health.isAvailable ? undefined : this.#quorumOutage(live, settings, this.#members),
       rebuild: progress && { ...progress, unit: 'steps' },
       survivesZoneLoss: () => health.survivesZoneLoss,

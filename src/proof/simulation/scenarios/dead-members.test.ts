@@ -258,6 +258,16 @@ scenario(
   },
 )
 
+scenario('a node in a fast crash loop is declared dead', { nodes: 3 }, (cluster) => {
+  for (let crashes = 0; crashes < 20; crashes++) {
+    cluster.crash(three)
+    cluster.run(2_000)
+    cluster.restart(three)
+    cluster.run(300)
+  }
+  expect(cluster.catalog.memberHealth.dead).toEqual([three])
+})
+
 scenario('maintenance mode suspends healing, also after a restart', { nodes: 4 }, async (cluster) => {
   await cluster.create({ visits: split(2) })
   expect(ask(cluster, two, { ...maintenanceRequest(true), changes: 'yes' })).toMatchObject({
