@@ -29,7 +29,7 @@ test('all that a node needs', () => {
     listen: '127.0.0.1:7001',
     http: { host: 'localhost', port: 8080 },
     httpHostNames: ['127.0.0.1'],
-    healing: { deadAfterMs: 300_000, rebuildBytesPerSecond: 32 << 20 },
+    healing: { deadAfterMs: 300_000, rebuildBytesPerSecond: 8 << 20 },
     allowFaults: true,
     faultDisk: undefined,
     initialize: false,

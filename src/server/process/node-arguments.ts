@@ -91,7 +91,7 @@ Self-healing:
                                are spread over zones
   --dead-after 5m              rebuild the replicas of a node that has been down
                                for this long; use one value on all nodes
-  --rebuild-rate 32            MiB per second that it sends to new replicas
+  --rebuild-rate 8             MiB per second that it sends to new replicas
 
 Security:
   --certificates ./dir         enable mutual TLS, with the directory from

@@ -62,7 +62,7 @@ export interface HealingOptions {
   readonly rebuildBytesPerSecond: number
 }
 
-export const healingDefaults: HealingOptions = { deadAfterMs: 5 * 60_000, rebuildBytesPerSecond: 32 << 20 }
+export const healingDefaults: HealingOptions = { deadAfterMs: 5 * 60_000, rebuildBytesPerSecond: 8 << 20 }
 
 export const DEAD_AFTER_MS_MIN = 1_000
 
