@@ -1,5 +1,6 @@
 // Long because it is the one entry to every block, and each method documents its guarantee.
 
+import type { Around } from '../blocks/core/around.ts'
 import type { BlockContext, BlockRuntime } from '../blocks/core/block-context.ts'
 import type { Claim } from '../blocks/core/claim/claim.ts'
 import { checkHealth, type Health } from '../blocks/core/health.ts'
@@ -111,16 +112,18 @@ export class Dure implements AsyncDisposable {
       events,
       logger = runtime.logger,
       livenessTimeoutMs,
+      around,
     }: {
       readonly tracing?: boolean | undefined
       readonly events?: (EventLog & AsyncDisposable) | undefined
       readonly logger?: Logger | undefined
       readonly livenessTimeoutMs?: number | undefined
+      readonly around?: Around | undefined
     } = {},
   ) {
     this.store = store
     const monitor = new Monitor(logger)
-    this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs }
+    this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs, around }
     this.#components = new Components(this.#context, events)
   }
 

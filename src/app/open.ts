@@ -1,3 +1,4 @@
+import { type Around, checkAround } from '../blocks/core/around.ts'
 import { Log } from '../blocks/core/log.ts'
 import { userOfToken } from '../foundation/caller.ts'
 import { checkNames, type Names } from '../foundation/check-names.ts'
@@ -30,6 +31,8 @@ export interface OpenWorkers {
    * resumes it at once.
    */
   readonly livenessTimeoutMs?: number | undefined
+  /** Wraps the handler of every job, event, schedule, saga step, compensation and projection. See `Around`. */
+  readonly around?: Around | undefined
 }
 
 export interface OpenEvents {
@@ -87,11 +90,12 @@ export async function open(options: OpenOptions): Promise<Dure> {
   const checked = checkOpenOptions(options)
   const store = await openStore(checked)
   try {
-    const { tracing, logger, livenessTimeoutMs } = checked
+    const { tracing, logger, livenessTimeoutMs, around } = checked
     return new Dure(store, undefined, {
       tracing,
       logger,
       livenessTimeoutMs,
+      around,
       events: await checked.events?.open(),
     })
   } catch (error) {
@@ -138,6 +142,7 @@ const optionNames: Names<AnyOptions> = {
   events: true,
   logger: true,
   livenessTimeoutMs: true,
+  around: true,
 }
 
 const LIVENESS_MS_MIN = 1_000
@@ -204,7 +209,8 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
   return options
 }
 
-function checkWorkerOptions({ logger, livenessTimeoutMs: ms }: OpenWorkers): void {
+function checkWorkerOptions({ logger, livenessTimeoutMs: ms, around }: OpenWorkers): void {
+  checkAround(around)
   if (logger !== undefined && (typeof logger?.warn !== 'function' || typeof logger.error !== 'function')) {
     refuseArgument(
       `logger is ${described(logger)}`,

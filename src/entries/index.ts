@@ -20,6 +20,7 @@ export {
   open,
 } from '../app/open.ts'
 export { type SendTracesOptions, sendTraces } from '../app/send-traces.ts'
+export type { Around, HandlerCall } from '../blocks/core/around.ts'
 export type { BlockRuntime } from '../blocks/core/block-context.ts'
 export type { Claim } from '../blocks/core/claim/claim.ts'
 export type { AfterError, BackoffMs, RetryLater } from '../blocks/core/failure-policy.ts'

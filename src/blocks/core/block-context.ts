@@ -3,6 +3,7 @@ import type { Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Runtime, Timer } from '../../runtime/runtime.ts'
 import type { HandlerObserver } from '../../tracing/in-span.ts'
+import type { Around } from './around.ts'
 import type { Monitor } from './monitor.ts'
 
 /** The part of a `Runtime` that blocks use. Time and randomness come from here, so that a simulation controls both. */
@@ -55,6 +56,8 @@ export interface BlockContext {
   readonly monitor?: Monitor
   /** How long the claims of this process (its jobs, locks and leaderships) outlive its last keep-alive; see `open`. */
   readonly livenessTimeoutMs?: number | undefined
+  /** Wraps the application's handlers. Call it through `callAround`. */
+  readonly around?: Around | undefined
 }
 
 type Timers = Pick<BlockRuntime, 'timer'>

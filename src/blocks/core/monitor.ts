@@ -18,7 +18,7 @@ export class Monitor {
 }
 
 /** The fields of a `BlockContext` that `monitorOf` needs. */
-interface Monitored {
+export interface Monitored {
   readonly runtime: { readonly logger?: Logger | undefined }
   readonly monitor?: Monitor
 }

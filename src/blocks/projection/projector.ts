@@ -5,6 +5,7 @@ import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/ev
 import { after, countBetween, isAtLeast, later, positionToText } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
+import { callAround } from '../core/around.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import type { Claim } from '../core/claim/claim.ts'
@@ -302,7 +303,7 @@ export class Projector<Data, Access> {
     leadership: Claim,
     position = events.reduce(after, from),
   ): Promise<LogPosition> {
-    const { source, target, version, handle } = this.#options
+    const { name, source, target, version, handle } = this.#options
     if (position === from) return from
     if (events.length > this.#batchEvents) return this.#applyHalves(events, from, leadership)
     const checkpoint = await target.checkpoint(version)
@@ -326,7 +327,10 @@ export class Projector<Data, Access> {
             reached = after(reached, event)
             // The event is decoded again on every attempt of the transaction, because the handler may mutate it.
             const published = await this.#decode(event, reached)
-            await this.#inTrace(event, async () => handle(published, access))
+            const { id, key } = event
+            const call = { kind: 'projection', name, id, key, attempt: this.#failures + 1 } as const
+            const handler = { run: () => handle(published, access) }
+            await this.#inTrace(event, async () => callAround(this.#context, call, handler))
           }
           handling = undefined
           isQuick = clock.monotonicMs() < quickUntilMs

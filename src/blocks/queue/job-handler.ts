@@ -7,6 +7,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { type AfterError, type BackoffMs, checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
+import type { EncodedOutcome } from './job-outcome.ts'
 import type { StoredJob } from './job-rows.ts'
 import { foreignWorkOptions } from './option-advice.ts'
 
@@ -130,7 +131,11 @@ export interface Batches {
 
 export interface BatchMember {
   /** Passes the job to its batch, and settles with the job's outcome. `onStart` is called when the batch starts. */
-  run(job: Job<unknown>, onStart: () => void): Promise<unknown>
+  run(
+    job: Job<unknown>,
+    onStart: () => void,
+    encode: (result: unknown) => EncodedOutcome,
+  ): Promise<EncodedOutcome>
   /** Called when the job no longer occupies the worker, whether or not it has run. */
   leave(): void
 }

@@ -5,6 +5,7 @@ import { described } from '../../foundation/text/described.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
+import { callAround } from '../core/around.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
 import { type Claim, claimOf, comparisonsOf } from '../core/claim/claim.ts'
@@ -235,7 +236,12 @@ export class ScheduleLeader {
     try {
       const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })
       const descriptor = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
-      const call = async (): Promise<unknown> => callingRun.run(handler, this.#options.run, run)
+      const call = async (): Promise<unknown> =>
+        callAround(
+          this.#context,
+          { kind: 'schedule', name: this.#name, id, key: undefined, attempt: 1 },
+          { run: () => callingRun.run(handler, this.#options.run, run), claims: [run] },
+        )
       this.#handler = handler
       handler.startTimeout(this.#options.timeoutMs)
       // A run has no caller, so each one starts a new trace.

@@ -84,6 +84,7 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
   now: true,
   seed: true,
   realWaitMs: true,
+  around: true,
 }
 
 /**

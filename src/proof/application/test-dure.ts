@@ -22,7 +22,13 @@ export interface TestDureOptions extends VirtualTimeOptions {
   readonly logger?: Logger | undefined
 }
 
-const optionNames: Names<TestDureOptions> = { now: true, seed: true, realWaitMs: true, logger: true }
+const optionNames: Names<TestDureOptions> = {
+  now: true,
+  seed: true,
+  realWaitMs: true,
+  logger: true,
+  around: true,
+}
 
 /**
  * Opens Dure in memory, on a virtual clock, for unit tests. It uses no process, port, file or native module.
@@ -56,7 +62,7 @@ export class TestDure extends Dure {
 
   /** `role` says who moves the virtual clock: this instance through `advance`, or the crash test that created it. */
   constructor(world: TestWorld, process: TestProcess, role: 'owns the clock' | 'in a crash test') {
-    super(process.store, process.runtime)
+    super(process.store, process.runtime, { around: world.around })
     this.#world = world
     this.#process = process
     this.#ownsClock = role === 'owns the clock'

@@ -1,4 +1,5 @@
 import { setImmediate, setTimeout } from 'node:timers'
+import { type Around, checkAround } from '../../blocks/core/around.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
@@ -21,6 +22,8 @@ export interface VirtualTimeOptions {
    * (default 1,000). After that the clock moves on, and the handler may time out.
    */
   readonly realWaitMs?: number | undefined
+  /** Wraps every handler, like the option of `open`. */
+  readonly around?: Around | undefined
 }
 
 // The next two helpers use timers imported from Node, not the global ones, so that a test framework's fake timers
@@ -35,16 +38,24 @@ export class TestWorld {
   readonly model: ReferenceModel
   readonly random: SeededRandom
   readonly running: RunningCode
+  readonly around: Around | undefined
   readonly #restoreDate: () => void
   readonly #idleWaiters: (() => void)[] = []
 
-  constructor({ now = DEFAULT_START, seed = 1, realWaitMs = DEFAULT_REAL_WAIT_MS }: VirtualTimeOptions) {
+  constructor({
+    now = DEFAULT_START,
+    seed = 1,
+    realWaitMs = DEFAULT_REAL_WAIT_MS,
+    around,
+  }: VirtualTimeOptions) {
     this.startMs = Math.floor(now?.valueOf())
     if (typeof now === 'string' || !(this.startMs >= 0 && Number.isFinite(this.startMs)))
       refuseArgument(`now is ${described(now)}`, 'pass a valid Date, or milliseconds since 1970')
     if (!Number.isSafeInteger(seed) || seed < 0)
       refuseArgument(`seed is ${described(seed)}`, 'use an integer from 0')
     checkDuration('realWaitMs', realWaitMs)
+    checkAround(around)
+    this.around = around
     const clock = new VirtualClock(this.startMs)
     this.clock = clock
     this.model = new ReferenceModel({

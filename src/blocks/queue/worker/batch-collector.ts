@@ -4,6 +4,7 @@ import { described } from '../../../foundation/text/described.ts'
 import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
 import { isCommitTooLarge, limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
+import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { comparisonsOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
@@ -11,9 +12,9 @@ import { checkDelay } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import type { Batches, BatchMember, Job, WorkOptions } from '../job-handler.ts'
-import { completionOperations } from '../job-outcome.ts'
+import { completionOperations, type EncodedOutcome } from '../job-outcome.ts'
 import type { StoredJob } from '../job-rows.ts'
-import { Rebatch, Snooze, Unclaim } from './job-failures.ts'
+import { isSnooze, Rebatch, Snooze, Unclaim } from './job-failures.ts'
 
 /**
  * Maximum number of store operations needed to complete all jobs of a batch. `tx.confirm` must fit them into one
@@ -43,18 +44,19 @@ export type BatchHandler<Data, Result> = (
 ) => BatchOutcomes<Result> | Promise<BatchOutcomes<Result>>
 
 /** A job that is ready for the handler. */
-interface Arrival<Data, Result> {
+interface Arrival<Data> {
   readonly job: Job<Data>
   readonly onStart: () => void
-  readonly outcome: Resolvers<Result>
+  readonly encode: (result: unknown) => EncodedOutcome
+  readonly outcome: Resolvers<EncodedOutcome>
   /** Runs a function in the job's async context, which holds its trace span. */
   readonly inContext: ReturnType<typeof AsyncLocalStorage.snapshot>
 }
 
-interface Batch<Data, Result> {
+interface Batch<Data> {
   readonly key: string | undefined
   /** The claimed jobs, in queue order. A job has no arrival while its data is being read. */
-  readonly members: Map<BatchMember, Arrival<Data, Result> | undefined>
+  readonly members: Map<BatchMember, Arrival<Data> | undefined>
   sizeMax: number
   /** Set while the batch waits to fill. */
   timer?: { cancel(): void } | undefined
@@ -74,9 +76,9 @@ export class BatchCollector<Data, Result> implements Batches {
   readonly #concurrency: number
   readonly #sizeMax: number
   /** The batches that have not started, the oldest first. */
-  readonly #batches = new Set<Batch<Data, Result>>()
+  readonly #batches = new Set<Batch<Data>>()
   /** For each job key, the batch that still accepts more jobs. */
-  readonly #open = new Map<string | undefined, Batch<Data, Result>>()
+  readonly #open = new Map<string | undefined, Batch<Data>>()
   /** The batch size that the latest job allowed. */
   #latestSize: number
   #running = 0
@@ -137,14 +139,15 @@ export class BatchCollector<Data, Result> implements Batches {
     const size = this.sizeFor(claimed)
     const batch = this.#openFor(claimed.group, size) ?? this.#begin(claimed.group, size)
     const member: BatchMember = {
-      run: (job, onStart) => {
-        const outcome = withResolvers<Result>()
+      run: (job, onStart, encode) => {
+        const outcome = withResolvers<EncodedOutcome>()
         const onAbort = (): void => void (batch.isRunning || outcome.reject(job.signal.reason))
         if (job.signal.aborted) return Promise.reject(job.signal.reason)
         job.signal.addEventListener('abort', onAbort, { once: true })
         batch.members.set(member, {
           job: job as Job<Data>,
           onStart,
+          encode,
           outcome,
           inContext: AsyncLocalStorage.snapshot(),
         })
@@ -181,13 +184,13 @@ export class BatchCollector<Data, Result> implements Batches {
     for (const batch of this.#batches) this.#close(batch)
   }
 
-  #openFor(key: string | undefined, size: number): Batch<Data, Result> | undefined {
+  #openFor(key: string | undefined, size: number): Batch<Data> | undefined {
     const open = this.#open.get(key)
     return open !== undefined && open.members.size < size ? open : undefined
   }
 
-  #begin(key: string | undefined, sizeMax: number): Batch<Data, Result> {
-    const batch: Batch<Data, Result> = { key, members: new Map(), sizeMax }
+  #begin(key: string | undefined, sizeMax: number): Batch<Data> {
+    const batch: Batch<Data> = { key, members: new Map(), sizeMax }
     this.#batches.add(batch)
     if (sizeMax === 1) return batch
     const previous = this.#open.get(key)
@@ -201,7 +204,7 @@ export class BatchCollector<Data, Result> implements Batches {
   }
 
   /** If other batches have taken all slots meanwhile, the jobs return to the queue, to expire or to run elsewhere. */
-  #endWait(batch: Batch<Data, Result>): void {
+  #endWait(batch: Batch<Data>): void {
     this.#close(batch)
     if (this.#running < this.#concurrency) return
     this.#hasWaited = true
@@ -212,7 +215,7 @@ export class BatchCollector<Data, Result> implements Batches {
   }
 
   /** Ends the filling of a batch. */
-  #close(batch: Batch<Data, Result>): void {
+  #close(batch: Batch<Data>): void {
     if (this.#open.get(batch.key) === batch) this.#open.delete(batch.key)
     batch.timer?.cancel()
     batch.timer = undefined
@@ -228,7 +231,7 @@ export class BatchCollector<Data, Result> implements Batches {
     })
   }
 
-  #startIfReady(batch: Batch<Data, Result>): void {
+  #startIfReady(batch: Batch<Data>): void {
     const isFilling = batch.timer !== undefined || (this.#isHeld && this.#open.get(batch.key) === batch)
     const arrivals = [...batch.members.values()].filter((each) => each !== undefined)
     // An aborted job is about to leave.
@@ -243,19 +246,31 @@ export class BatchCollector<Data, Result> implements Batches {
   }
 
   /** Runs the handler for one batch. Never rejects. */
-  async #call(members: readonly Arrival<Data, Result>[]): Promise<void> {
+  async #call(members: readonly Arrival<Data>[]): Promise<void> {
     const jobs = members.map(({ job }) => job)
     const span = messageSpan('process', this.#queue, jobs[0]!)
+    const { id, key, attempt } = jobs[0]!
+    const call = { kind: 'job', name: this.#queue, id, key, attempt, ids: jobs.map((job) => job.id) } as const
     const handler = this.#handler
+    const run = async (
+      expose?: (value: unknown) => void,
+    ): Promise<PromiseSettledResult<EncodedOutcome>[]> => {
+      const outcomes = await handler(jobs)
+      const settled = outcomes === undefined ? undefined : checkOutcomes(outcomes, members.length)
+      expose?.(settled?.map(withoutSnooze))
+      return members.map(({ encode }, at) => {
+        const own = settled?.[at]
+        return own?.status === 'rejected' ? own : { status: 'fulfilled', value: encode(own?.value) }
+      })
+    }
+    const wrapped = async () => callAround(this.#context, call, { run, claims: jobs, isSnooze })
     try {
       // A test clock waits for the handler, but not for jobs whose batch is filling.
-      const observed = this.#context.runtime.observeHandler?.(span, async () => handler(jobs))
-      const outcomes = await (observed ?? handler(jobs))
-      const settled = outcomes === undefined ? undefined : checkOutcomes(outcomes, members.length)
-      for (const [at, { outcome }] of members.entries()) {
-        const own = settled?.[at]
-        if (own?.status === 'rejected') outcome.reject(own.reason)
-        else outcome.resolve(own?.value as Result)
+      const settled = await (this.#context.runtime.observeHandler?.(span, wrapped) ?? wrapped())
+      for (const [at, own] of settled.entries()) {
+        const { outcome } = members[at]!
+        if (own.status === 'rejected') outcome.reject(own.reason)
+        else outcome.resolve(own.value)
       }
     } catch (error) {
       const spared = await this.#sparedBy(error, jobs)
@@ -300,6 +315,12 @@ export class BatchCollector<Data, Result> implements Batches {
     return true
   }
 }
+
+/** `around` does not see a snooze as a failure. */
+const withoutSnooze = (outcome: PromiseSettledResult<unknown>): PromiseSettledResult<unknown> =>
+  outcome.status === 'rejected' && isSnooze(outcome.reason)
+    ? { status: 'fulfilled', value: undefined }
+    : outcome
 
 function checkOutcomes<Result>(
   outcomes: readonly PromiseSettledResult<Result>[],

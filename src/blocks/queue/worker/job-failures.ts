@@ -34,6 +34,8 @@ export class Snooze extends Error {
   }
 }
 
+export const isSnooze = (error: unknown): boolean => error instanceof Snooze
+
 /** Requeues a job whose batch has failed through no job's fault. Unlike after a snooze, it may share a batch again. */
 export class Rebatch extends Snooze {}
 

@@ -4,6 +4,7 @@ import type { DureError } from '../../../foundation/errors.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
+import { callAround } from '../../core/around.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { type Confirmation, claimOf } from '../../core/claim/claim.ts'
@@ -45,7 +46,7 @@ import { attemptName, type MalformedRow } from '../job-rows.ts'
 import { type KeyOptions, warnOfMissingKey } from '../keys/key-limits.ts'
 import { scheduledQueue } from '../scheduled-queue.ts'
 import type { BatchCollector } from './batch-collector.ts'
-import { type FailureRules, failureCompletion, reportJob, Snooze, Unclaim } from './job-failures.ts'
+import { type FailureRules, failureCompletion, isSnooze, reportJob, Snooze, Unclaim } from './job-failures.ts'
 import { ProgressWriter } from './job-progress.ts'
 import { type RunningJob, RunningJobs } from './running-jobs.ts'
 
@@ -167,13 +168,12 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     let outcome: Outcome
     try {
       refuseIfExhausted(claimed, this.#policy.attempts)
-      // The result is serialized as soon as the handler returns it, before other code can mutate it.
       const value = await run.run(async () => {
         if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
         job.data = await read(claimed.data)
         // The attempt may have been cancelled or released while an asynchronous schema was reading its data.
         if (attempt.ended !== undefined) throw attempt.ended.reason
-        return this.#encode(attempt, await this.#callHandler(attempt, job, slot))
+        return await this.#callHandler(attempt, job, slot)
       })
       if (attempt.snooze !== undefined && !attempt.confirmed) throw attempt.snooze
       outcome = { value }
@@ -209,7 +209,9 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     } else if (stored !== 'written') await this.onLost(claimed)
   }
 
-  #callHandler({ claimed, run }: Attempt, job: Job<Data>, { member }: Slot): Promise<Result> {
+  /** The result is serialized as soon as the handler returns it, before other code can mutate it. */
+  #callHandler(attempt: Attempt, job: Job<Data>, { member }: Slot): Promise<EncodedOutcome> {
+    const { claimed, run } = attempt
     const { queue, keys, handler, options } = this.#definition
     const span = messageSpan('process', queue, job)
     const startTimeout = (): void => run.startTimeout(options.timeoutMs)
@@ -217,15 +219,20 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     if (typeof handler !== 'function') {
       // Without the runtime, a test clock does not wait for a job whose batch is filling.
       const { isTraced } = this.#context
-      return inSpanOf(
-        { isTraced },
-        claimed.trace,
-        span,
-        () => member!.run(job, startTimeout) as Promise<Result>,
+      return inSpanOf({ isTraced }, claimed.trace, span, () =>
+        member!.run(job, startTimeout, (result) => this.#encode(attempt, result)),
       )
     }
     startTimeout()
-    return inSpanOf(this.#context, claimed.trace, span, async () => handler(job))
+    const call = { kind: 'job', name: queue, id: job.id, key: job.key, attempt: job.attempt } as const
+    const handle = async (expose?: (value: unknown) => void): Promise<EncodedOutcome> => {
+      const result = await handler(job)
+      expose?.(result)
+      return this.#encode(attempt, result)
+    }
+    return inSpanOf(this.#context, claimed.trace, span, async () =>
+      callAround(this.#context, call, { run: handle, claims: [job], isSnooze }),
+    )
   }
 
   /** Releases what an aborted attempt holds back. If the lease ends first, that releases it too. */
@@ -336,7 +343,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     return true
   }
 
-  #encode({ claimed, confirmed }: Attempt, result: Result): EncodedOutcome {
+  #encode({ claimed, confirmed }: Attempt, result: unknown): EncodedOutcome {
     const where = this.#where
     const { id } = claimed
     if (keepMsOf(this.#definition, claimed) === 0 && claimed.callback === undefined) return NOT_KEPT

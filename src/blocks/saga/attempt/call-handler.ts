@@ -1,14 +1,15 @@
 import { errorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-span.ts'
+import { callAround, type HandlerCall } from '../../core/around.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { keyScopes } from '../../core/key-scope.ts'
 import { logOf } from '../../core/monitor.ts'
-import type { Step } from '../steps.ts'
-import type { ClaimedSaga } from '../storage/journal.ts'
+import type { Step, StepOptions } from '../steps.ts'
+import type { ClaimedSaga, Journal } from '../storage/journal.ts'
 import type { Failure } from '../storage/saga-rows.ts'
 import type { StepKeys } from './step-keys.ts'
 
@@ -38,6 +39,27 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
   name: `${what} ${saga}/${withoutIds(name)}`,
   attributes: { 'dure.saga.name': saga, 'dure.saga.id': id, 'dure.saga.step': name },
 })
+
+export const describeCall = (
+  kind: 'step' | 'undo',
+  { claimed, run }: Journal,
+  step: string,
+  attempt: number,
+): HandlerCall => ({ kind, name: claimed.saga, id: claimed.id, key: run.group, attempt, step })
+
+/** Wraps an `undo` of the application in `around`. Dure's own compensations, which throw while they wait, stay outside. */
+export function wrapUndo(
+  { context, journal }: { readonly context: BlockContext; readonly journal: Journal },
+  name: string,
+  undo: StepOptions['undo'],
+): StepOptions['undo'] {
+  if (typeof undo !== 'function') return undefined
+  return (step) =>
+    callAround(context, describeCall('undo', journal, name, step.attempt), {
+      run: () => undo(step),
+      claims: [step],
+    })
+}
 
 /**
  * Runs one attempt of a step's handler or compensation. After a timeout, it waits up to `graceMs` for the handler to

@@ -1,10 +1,11 @@
+import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { encodeResult, type Journal } from '../storage/journal.ts'
 import type { StepEnd, StepRecord } from '../storage/saga-rows.ts'
-import { callHandler, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
+import { callHandler, describeCall, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
 import { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 
@@ -15,6 +16,8 @@ export interface Attempt {
   /** Runs a function in the async context of this step's handler, so that steps that it calls count as nested. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
   readonly options: StepOptions
+  /** Whether `run` is Dure's own code, which `around` does not wrap. */
+  readonly isInternal: boolean
   /** Whether the journal shows that no attempt has begun before this one. */
   readonly isFirst: boolean
   /** Aborts when the saga is cancelled or has failed. */
@@ -28,7 +31,7 @@ export interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, record, run, enter, options, isFirst, signal }: Attempt,
+  { name, record, run, enter, options, isFirst, isInternal, signal }: Attempt,
 ): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
   const { failures = 0, untilMs: _, ...rest } = record
@@ -59,10 +62,20 @@ export async function attemptStep(
       return logFailure(error)
     }
   }
+  const handle = (step: Step, expose?: (value: unknown) => void): StepEnd | Promise<StepEnd> =>
+    whenReturned(run(step), (returned) => {
+      expose?.(returned)
+      return store(returned)
+    })
+  const wrapped = (step: Step): StepEnd | Promise<StepEnd> =>
+    callAround(context, describeCall('step', journal, name, call.attempt), {
+      run: (expose) => handle(step, expose),
+      claims: [step],
+    })
   const called = await callHandler(
     context,
     journal.claimed,
-    (step) => enter(step, () => whenReturned(run(step), store)),
+    (step) => enter(step, () => (isInternal ? handle(step) : wrapped(step))),
     call,
   )
   if ('result' in called) {

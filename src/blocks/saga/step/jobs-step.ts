@@ -12,6 +12,7 @@ import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
 import type { NewJob } from '../../queue/new-jobs.ts'
 import { participantOf } from '../../transaction/participant.ts'
+import { wrapUndo } from '../attempt/call-handler.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
@@ -89,6 +90,7 @@ export function jobsStep(
         onError: (error) => (hasCode(error, 'invalid') ? 'fail' : 'retry'),
         ...(typeof undo === 'function' && { undo }),
       },
+      { isInternal: true },
     )
   return scheduler.track(name, async (call) => {
     if (!scheduler.journal.steps.has(name)) checkJobs(scheduler, { name, queue, inputs, options })
@@ -97,7 +99,7 @@ export function jobsStep(
       const { jobs } = scheduler.journal.steps.get(name)!
       if (jobs !== undefined)
         await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
-      await undo?.(step)
+      await wrapUndo(scheduler, name, undo)?.(step)
     }
     const existing = scheduler.register(call, compensationOf({ undo: compensate }))
     if (existing?.end !== undefined)

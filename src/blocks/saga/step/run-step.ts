@@ -1,6 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { DEFAULT_ATTEMPTS } from '../../core/failure-policy.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
+import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
@@ -15,12 +16,14 @@ export function runStep<Result>(
   name: string,
   run: (step: Step) => Result | Promise<Result>,
   provided: StepOptions<Result> = {},
+  { isInternal = false } = {},
 ): Promise<Result> {
   const options = { ...provided }
   return scheduler.track(name, async (call) => {
     if (scheduler.journal.steps.get(name)?.end === undefined)
       checkStep(scheduler.context, name, run, provided)
-    const existing = scheduler.register(call, compensationOf(options))
+    const undo = wrapUndo(scheduler, name, options.undo)
+    const existing = scheduler.register(call, compensationOf({ ...options, undo }))
     if (existing?.end !== undefined) return scheduler.result(call, existing, options.schema)
     let record = await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
     while (record.end === undefined) {
@@ -28,7 +31,7 @@ export function runStep<Result>(
       await scheduler.mayBegin(call)
       const isFirst = existing === undefined && record.failures === undefined
       record = await scheduler.inFlight.track(() =>
-        attemptAndStore(scheduler, call, record, { run, options, isFirst }),
+        attemptAndStore(scheduler, call, record, { run, options, isFirst, isInternal }),
       )
     }
     return scheduler.decode(call, await scheduler.recorded(call, record, 'ended'), options.schema)
@@ -45,7 +48,7 @@ async function attemptAndStore(
   scheduler: StepScheduler,
   call: PendingCall,
   before: StepRecord,
-  { run, options, isFirst }: Pick<Attempt, 'isFirst' | 'options' | 'run'>,
+  { run, options, isFirst, isInternal }: Pick<Attempt, 'isFirst' | 'isInternal' | 'options' | 'run'>,
 ): Promise<StepRecord> {
   const { name } = call
   const { lagMs } = scheduler.lagOf(call)
@@ -64,6 +67,7 @@ async function attemptAndStore(
     name,
     record: { ...before, lagMs, isAttempting: isSuspect ? false : undefined },
     run: wasLost ? throwLost : run,
+    isInternal: isInternal || wasLost,
     isFirst,
     enter,
     options,

@@ -8,6 +8,7 @@ import type { Comparison, Operation } from '../../../ports/key-value/key-value-s
 import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
+import { callAround } from '../../core/around.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -234,16 +235,15 @@ export class Delivery<Data> {
 
   async #runHandler(event: Event<Data>, run: HandlerRun): Promise<void> {
     const { rows, runs, timeoutMs } = this.#options
-    const span = messageSpan('process', rows.topic, {
-      id: event.id,
-      attempt: event.attempt,
-      group: rows.group,
-    })
+    const { id, key, attempt } = event
+    const call = { kind: 'event', name: rows.topic, id, key, attempt, group: rows.group } as const
+    const span = messageSpan('process', rows.topic, call)
+    const handler = { run: () => this.#options.handler(event), claims: [run] }
     runs.add(run)
     run.startTimeout(timeoutMs)
     try {
       await inSpanOf(this.#context, this.#entry.event.trace, span, () =>
-        run.run(async () => this.#options.handler(event)),
+        run.run(async () => callAround(this.#context, call, handler)),
       )
     } finally {
       runs.delete(run)

@@ -149,7 +149,8 @@ export class RemoteMember {
     this.#onStop = onStop
     this.#breaker = breaker
     const remote = { breaker, withdraw: (slot: number) => this.#withdrawOffers(slot) }
-    this.#subscription = new Topic({ ...context, remote }, rows.topic).subscribe(
+    // The application's handler runs in the remote consumer, so `around` does not apply.
+    this.#subscription = new Topic({ ...context, remote, around: undefined }, rows.topic).subscribe(
       rows.group,
       (event) => this.#handle(event),
       {
