@@ -20,6 +20,7 @@ const product = [
   'src/engines',
   'src/sql',
   'src/blocks',
+  'src/metrics',
   'src/app',
 ]
 /** Blocks know the runtime's interface, never an implementation of it. */
@@ -94,6 +95,7 @@ export const folders: readonly Folder[] = [
     path: 'src/sql',
     may: [...belowBlocks, 'src/drivers', 'src/protocols/placement', 'src/blocks/core', 'src/blocks/election'],
   },
+  { path: 'src/metrics', may: [...belowBlocks, 'src/runtime/node/node-time.ts', 'src/blocks', 'src/sql'] },
   { path: 'src/app', may: product },
   // `adminApp` loads the console's server on its first request.
   { path: 'src/integrations', may: [...product, 'src/dashboard/api/admin'] },
@@ -118,7 +120,7 @@ export const folders: readonly Folder[] = [
  * its `admin.ts`.
  */
 export const operatorTools = {
-  folders: ['src/cli', 'src/transfer', 'src/server', 'src/dashboard'],
+  folders: ['src/cli', 'src/transfer', 'src/server', 'src/dashboard', 'src/metrics'],
   restricted: ['src/blocks', 'src/sql'],
   may: [
     'src/blocks/core',

@@ -1,7 +1,7 @@
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
+import { topicMetrics } from '../../metrics/topic-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
 const POLL_MS = 5_000

@@ -1,5 +1,5 @@
 import { markCounts } from '../../foundation/marks.ts'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 /** Counts optimistic-concurrency conflicts, the first thing to check when transactions are slow. */
 export const commitMetrics = (): Metric[] => [

@@ -1,4 +1,4 @@
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 /** Request metrics by method, route and status. Routes are patterns rather than paths, so the cardinality is low. */
 export class HttpMetrics {

@@ -1,6 +1,6 @@
 import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/primary-replica.ts'
 import type { LeaderlessStatistics } from '../../cluster/node/replication/quorum/leaderless.ts'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 /** Metrics of this node's replicas of leaderless keyspaces. Empty if there are none. */
 export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStatistics): Metric[] {

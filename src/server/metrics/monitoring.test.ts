@@ -7,6 +7,7 @@ const monitoring = join(here, '../../../monitoring')
 
 test('the alerts and the board ask for metrics that nodes have', () => {
   const sources = readdirSync(here)
+    .concat(readdirSync(join(here, '../../metrics')).map((name) => `../../metrics/${name}`))
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
     .concat('../traces/trace-metrics.ts')
     .map((name) => readFileSync(join(here, name), 'utf8'))

@@ -1,5 +1,5 @@
 import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 /**
  * How often the event-loop delay is sampled. Keep this long: the wake-ups account for most of an idle node's CPU time.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
-import { renderPrometheus } from './prometheus.ts'
+import { renderPrometheus } from '../../metrics/prometheus.ts'
 import { statusMetrics } from './status-metrics.ts'
 
 test('the system group and each keyspace have metrics for their health', () => {

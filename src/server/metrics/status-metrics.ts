@@ -4,7 +4,7 @@ import {
   type NodeStatus,
   type PartitionsStatus,
 } from '../../cluster/wire/node-status.ts'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 const gauge = (name: string, help: string, value: number, labels?: Metric['labels']): Metric => ({
   name,

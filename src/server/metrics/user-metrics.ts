@@ -1,5 +1,5 @@
 import type { UserStatistics } from '../../cluster/node/access/usage-tracker.ts'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 const counters = [
   ['requests', 'dure_user_requests_total', 'counter', 'Requests of each user that has made any.'],

@@ -1,5 +1,5 @@
 import type { WatchStatistics } from '../../cluster/node/watch/watch-statistics.ts'
-import type { Metric } from './metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 
 /** Metrics of the watches that a node serves, to clients and to its own HTTP API. */
 export function watchMetrics(statistics: WatchStatistics): Metric[] {

@@ -1,9 +1,9 @@
 import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
+import { lockMetrics } from '../../metrics/lock-metrics.ts'
+import type { Metric } from '../../metrics/metric.ts'
+import { sagaMetrics } from '../../metrics/saga-metrics.ts'
+import { topicMetrics } from '../../metrics/topic-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { lockMetrics } from '../metrics/lock-metrics.ts'
-import type { Metric } from '../metrics/metric.ts'
-import { sagaMetrics } from '../metrics/saga-metrics.ts'
-import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from './queue-statistics.ts'
 import type { BlockStatistics } from './timeline-json.ts'
 

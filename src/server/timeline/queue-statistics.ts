@@ -1,7 +1,7 @@
 import { countQueues, type QueueSummary } from '../../blocks/queue/inspect.ts'
+import { sampleLocalQueues } from '../../metrics/queue-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { sampleLocalQueues } from '../metrics/queue-metrics.ts'
 import { limitedStore } from './limited-store.ts'
 
 /** The read options for counting jobs. The row limit per queue is the same as for the Prometheus metrics. */

@@ -1,4 +1,4 @@
-import type { Metric } from '../metrics/metric.ts'
+import type { Metric } from '../../metrics/metric.ts'
 import type { TraceStatistics } from './trace-intake.ts'
 
 const RECEIVED = 'Spans that this node received for storage.'

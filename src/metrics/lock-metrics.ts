@@ -1,5 +1,5 @@
-import { type LockSummary, listLocks } from '../../blocks/lock/inspect.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { type LockSummary, listLocks } from '../blocks/lock/inspect.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
 
 /** The read options for a metrics scrape. The row limit applies to locks and to elections separately. */

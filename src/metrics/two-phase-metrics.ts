@@ -1,5 +1,5 @@
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { oldestPendingAtMs } from '../../sql/two-phase/inspect.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { oldestPendingAtMs } from '../sql/two-phase/inspect.ts'
 import type { Metric } from './metric.ts'
 
 const ROWS_MAX = 1_000

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
-import { type Decision, decisionKey, encodeDecision } from '../../sql/two-phase/decision-rows.ts'
+import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
+import { type Decision, decisionKey, encodeDecision } from '../sql/two-phase/decision-rows.ts'
 import { twoPhaseMetrics } from './two-phase-metrics.ts'
 
 test('the oldest transaction counts that is not finished', () =>

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Dure } from '../../app/dure.ts'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
+import { Dure } from '../app/dure.ts'
+import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
 import { renderPrometheus } from './prometheus.ts'
 import { queueMetrics } from './queue-metrics.ts'
 

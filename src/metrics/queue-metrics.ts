@@ -1,6 +1,6 @@
-import { type QueueSummary, sampleQueues } from '../../blocks/queue/inspect.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
+import { type QueueSummary, sampleQueues } from '../blocks/queue/inspect.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
 /** Limits the rows and bytes that a metrics scrape reads from each queue, starting at the jobs that run next. */

@@ -1,5 +1,5 @@
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { readDatabases } from '../../sql/replicas/inspect.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { readDatabases } from '../sql/replicas/inspect.ts'
 import type { Metric } from './metric.ts'
 
 /**

@@ -1,6 +1,6 @@
-import { type GroupSample, sampleGroups, sampleOutbox } from '../../blocks/topic/inspect.ts'
-import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { type GroupSample, sampleGroups, sampleOutbox } from '../blocks/topic/inspect.ts'
+import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
 
 /** Limits the dead letters and the events that a scrape reads for each consumer group. */

@@ -1,6 +1,6 @@
-import { countOpenSagas } from '../../blocks/saga/inspect.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
+import { countOpenSagas } from '../blocks/saga/inspect.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
 /** Limits the rows and bytes that a metrics scrape reads from each saga queue, starting at the sagas that run next. */

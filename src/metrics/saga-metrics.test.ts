@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
 import { renderPrometheus } from './prometheus.ts'
 import { sagaMetrics } from './saga-metrics.ts'
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
-import { DatabaseReporter } from '../../sql/replicas/database-report.ts'
+import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
+import { DatabaseReporter } from '../sql/replicas/database-report.ts'
 import { databaseMetrics } from './database-metrics.ts'
 import { renderPrometheus } from './prometheus.ts'
 

@@ -1,4 +1,4 @@
-import { groupBy } from '../../foundation/collections/group-by.ts'
+import { groupBy } from '../foundation/collections/group-by.ts'
 import type { Metric } from './metric.ts'
 
 /** The content type of Prometheus' text format, version 0.0.4. */
