@@ -1,5 +1,6 @@
-# Alerts for a Dure cluster. In prometheus.yml, add rule_files: [prometheus-rules.yml] and a job "dure" that scrapes each node's /metrics.
-# Every node reports the same metrics for locks, queues, topics and sagas, so those rules take the maximum.
+# Alerts for Dure on any engine. In prometheus.yml, add rule_files: [prometheus-rules.yml], a job "dure-app" that scrapes dure.metrics() of
+# each application process, and for a cluster a job "dure" that scrapes each node's /metrics.
+# Every process and node reports the same metrics for locks, queues, topics and sagas, so those rules take the maximum.
 groups:
   - name: dure-cluster
     rules:
@@ -88,8 +89,39 @@ groups:
           summary: "More than 5 % of the requests to {{ $labels.instance }} fail"
           description: The error responses give the cause. dure status shows the state of the cluster.
 
+  - name: dure-application
+    rules:
+      - alert: DureProcessDown
+        expr: up{job="dure-app"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The process {{ $labels.instance }} serves no metrics"
+          description: It is down, or it refuses the scrape. The targets page of Prometheus shows the error.
+      - alert: DureStoreDown
+        expr: count by (job) (dure_store_up == 0)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} processes of {{ $labels.job }} cannot reach the store"
+          description: They run no jobs or sagas, and report no metrics for them. dure.health() has the error.
+      - alert: DureWorkerFailed
+        expr: sum by (kind, name) (dure_workers{state="failed"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} workers of the {{ $labels.kind }} {{ $labels.name }} have a permanent error"
+          description: The application's log and dure.health() have the error, such as a missing role.
+
   - name: dure-blocks
     rules:
+      - alert: DureMetricsMissing
+        expr: max by (collector) (dure_collector_success) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No process can read the metrics of {{ $labels.collector }}"
+          description: Their alerts cannot fire. The application logs the cause as metrics-incomplete.
       - alert: DureDeadJobs
         expr: max by (queue) (dure_queue_dead_letters) > 0
         labels: { severity: warning }

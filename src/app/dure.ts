@@ -70,6 +70,7 @@ import type {
   ShardedDatabaseOptions,
 } from '../sql/dialects/postgres/shards/sharded-database.ts'
 import type { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
+import { clientMetrics } from './client-metrics.ts'
 import { Components } from './components.ts'
 
 /** Counters of one `Dure`, since it was opened. */
@@ -480,6 +481,20 @@ export class Dure implements AsyncDisposable {
   async health(options?: CallOptions): Promise<Health> {
     validateCallOptions(options)
     return checkHealth(this.#context, options)
+  }
+
+  /**
+   * Returns the metrics of the store's blocks and of this process, in the Prometheus text format.
+   *
+   * ```ts
+   * app.get('/metrics', async (c) => c.text(await dure.metrics()))
+   * ```
+   *
+   * It returns within `timeoutMs` (default 5,000). An outage is not an error: after at most 2 seconds, the result has `dure_store_up 0`.
+   */
+  async metrics(options?: CallOptions): Promise<string> {
+    validateCallOptions(options)
+    return clientMetrics(this.#components, options)
   }
 
   /**

@@ -17,7 +17,7 @@ test('reads of all processes are added up, and replicas report their lag', async
     ])
   }
   const lines = async () => {
-    const text = renderPrometheus(await databaseMetrics(store))
+    const text = renderPrometheus(await databaseMetrics({ store, runtime: nodeTime }, {}))
     return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   }
   await expect

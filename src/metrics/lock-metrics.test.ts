@@ -6,11 +6,13 @@ import { nodeTime } from '../runtime/node/node-time.ts'
 import { lockMetrics } from './lock-metrics.ts'
 import { renderPrometheus } from './prometheus.ts'
 
+const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => Date.now() + 60_000 } }
+
 test('locks and elections are counted, and the longest wait', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const [one, two] = [new Dure(new ReferenceStore(model)), new Dure(new ReferenceStore(model))]
   const figures = async () => {
-    const text = renderPrometheus(await lockMetrics(one!.store, Date.now() + 60_000))
+    const text = renderPrometheus(await lockMetrics({ store: one!.store, runtime }, {}))
     return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   }
   expect(await figures()).toContain('dure_lock_longest_wait_seconds 0')

@@ -1,34 +1,27 @@
+import type { BlockContext } from '../blocks/core/block-context.ts'
 import { type LockSummary, listLocks } from '../blocks/lock/inspect.ts'
-import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
-import type { Metric } from './metric.ts'
+import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
+import { gauge, type Metric } from './metric.ts'
 
-/** The read options for a metrics scrape. The row limit applies to locks and to elections separately. */
-const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const
+/** Limits the rows that a scrape reads, for locks and for elections separately. */
+const ROWS_MAX = 10_000
 
-const LOCKS = 'Lock holders and waiters. Every node reports the same value.'
-const ELECTIONS = 'Election leaders and standby candidates. Every node reports the same value.'
+const LOCKS = 'Lock holders and waiters.'
+const ELECTIONS = 'Election leaders and standby candidates.'
+const LONGEST = 'The longest time that any current waiter has waited for a lock.'
 
-/** Returns lock and election metrics from this node's replica of the store. Empty if the store cannot be read. */
-export async function lockMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
-  try {
-    const [locks, elections] = await Promise.all([
-      listLocks(store, 'lock', READING),
-      listLocks(store, 'election', READING),
-    ])
-    const waitingMs = locks.flatMap(({ waiters }) => waiters).map(({ since }) => nowMs - since)
-    return [
-      ...counts('dure_locks', LOCKS, locks),
-      {
-        name: 'dure_lock_longest_wait_seconds',
-        help: 'The longest time that any current waiter has waited for a lock.',
-        kind: 'gauge',
-        value: Math.max(0, ...waitingMs) / 1_000,
-      },
-      ...counts('dure_elections', ELECTIONS, elections),
-    ]
-  } catch {
-    return []
-  }
+export async function lockMetrics({ store, runtime }: BlockContext, options: ReadOptions): Promise<Metric[]> {
+  const [locks, elections] = await Promise.all([
+    listLocks(store, 'lock', { ...options, limit: ROWS_MAX }),
+    listLocks(store, 'election', { ...options, limit: ROWS_MAX }),
+  ])
+  const nowMs = runtime.clock.wallMs()
+  const waitingMs = locks.flatMap(({ waiters }) => waiters).map(({ since }) => nowMs - since)
+  return [
+    ...counts('dure_locks', LOCKS, locks),
+    gauge('dure_lock_longest_wait_seconds', LONGEST, Math.max(0, ...waitingMs) / 1_000),
+    ...counts('dure_elections', ELECTIONS, elections),
+  ]
 }
 
 const counts = (name: string, help: string, locks: readonly LockSummary[]): Metric[] =>

@@ -9,3 +9,16 @@ export interface Metric {
   readonly value: number
   readonly labels?: Readonly<Record<string, string | number>>
 }
+
+const ofKind =
+  (kind: Metric['kind']) =>
+  (name: string, help: string, value: number, labels?: Metric['labels']): Metric => ({
+    name,
+    help,
+    kind,
+    value,
+    ...(labels && { labels }),
+  })
+
+export const gauge = ofKind('gauge')
+export const counter = ofKind('counter')

@@ -16,7 +16,7 @@ test('the jobs and dead letters of each queue are counted, a long queue in part'
   await expect(bad.result()).rejects.toThrow('no such address')
   await worker[Symbol.asyncDispose]()
   await mails.add('later', { delayMs: 60_000 })
-  const text = renderPrometheus(await queueMetrics(dure.store))
+  const text = renderPrometheus(await queueMetrics({ store: dure.store, runtime: nodeTime }, {}))
   expect(text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))).toEqual([
     'dure_queue_jobs{queue="bills",state="waiting"} 1000',
     'dure_queue_jobs{queue="bills",state="delayed"} 0',

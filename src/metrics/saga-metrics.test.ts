@@ -4,7 +4,7 @@ import { renderPrometheus } from './prometheus.ts'
 import { sagaMetrics } from './saga-metrics.ts'
 
 test('sagas that are due, that wait and that are stuck are counted', () =>
-  inVirtualTime(async ({ start, eventually }) => {
+  inVirtualTime(async ({ start, eventually, runtime }) => {
     const { dure } = start()
     const undo = () => undefined
     const before = dure.saga('trip', async (steps) => {
@@ -22,7 +22,7 @@ test('sagas that are due, that wait and that are stuck are counted', () =>
     await eventually(async () => (await one.state())?.state, 'stuck')
     await eventually(async () => (await two.state())?.waitsFor, ['approval'])
     await dure.saga('trip', () => 1, { version: 2 }).start(undefined, { id: '3' })
-    const text = renderPrometheus(await sagaMetrics(dure.store))
+    const text = renderPrometheus(await sagaMetrics({ store: dure.store, runtime }, {}))
     expect(text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))).toEqual([
       'dure_sagas{saga="trip",state="due"} 1',
       'dure_sagas{saga="trip",state="running"} 0',

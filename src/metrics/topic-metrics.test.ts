@@ -7,14 +7,16 @@ import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
 import { renderPrometheus } from './prometheus.ts'
-import { topicMetrics } from './topic-metrics.ts'
+import { outboxMetrics, topicMetrics } from './topic-metrics.ts'
+
+const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => Date.now() + 60_000 } }
 
 test('each group has its members, how far it is behind, and its dead letters', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const dure = new Dure(new ReferenceStore(model))
   const orders = dure.topic<string>('orders')
   const figures = async (rowsMax?: number) => {
-    const text = renderPrometheus(await topicMetrics(dure.store, Date.now() + 60_000, rowsMax))
+    const text = renderPrometheus(await topicMetrics({ store: dure.store, runtime }, {}, rowsMax))
     return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   }
   const payment = await orders.subscribe('payment', () => Promise.reject(new Error('no such card')), {
@@ -48,7 +50,7 @@ test('the dead letters of the outbox are counted for each topic', async () => {
   const event = { id: 'o-1', key: 'o-1', timeMs: 0, data }
   await store.commit({ operations: [new StoredEventLog(store).operation(outboxTopic('orders'), [event])] })
   for (const offset of [0, 1]) await store.put(outboxDeadLetterKey('orders', offset), data)
-  expect(renderPrometheus(await topicMetrics(store, 0))).toContain(
+  expect(renderPrometheus(await outboxMetrics({ store, runtime }, {}))).toContain(
     'dure_outbox_dead_letters{topic="orders"} 2',
   )
 })

@@ -95,7 +95,7 @@ export const folders: readonly Folder[] = [
     path: 'src/sql',
     may: [...belowBlocks, 'src/drivers', 'src/protocols/placement', 'src/blocks/core', 'src/blocks/election'],
   },
-  { path: 'src/metrics', may: [...belowBlocks, 'src/runtime/node/node-time.ts', 'src/blocks', 'src/sql'] },
+  { path: 'src/metrics', may: [...belowBlocks, 'src/blocks', 'src/sql'] },
   { path: 'src/app', may: product },
   // `adminApp` loads the console's server on its first request.
   { path: 'src/integrations', may: [...product, 'src/dashboard/api/admin'] },

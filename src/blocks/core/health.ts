@@ -24,7 +24,7 @@ export interface ConnectionHealth {
   readonly error?: string
 }
 
-const PROBE_TIMEOUT_MS = 2_000
+export const PROBE_TIMEOUT_MS = 2_000
 
 /** Probes the store with one strong read, and collects the state of the workers. */
 export async function checkHealth(context: BlockContext, options: CallOptions = {}): Promise<Health> {

@@ -10,7 +10,7 @@ import type { RouteDescription } from '../../server/api/definition.ts'
 import type { ServedLeases } from '../../server/api/dependencies.ts'
 import { type KeyDependencies, keyRoutes } from '../../server/api/keys/key-routes.ts'
 import { rangeRoute } from '../../server/api/keys/range-route.ts'
-import { documentRoute } from '../../server/api/node/node-routes.ts'
+import { clientMetricsRoute, documentRoute } from '../../server/api/node/node-routes.ts'
 import { operationOf } from '../../server/api/operation.ts'
 import { paramsOf, routerOf } from '../../server/api/router.ts'
 import { openApiDocument } from '../../server/http/openapi/document.ts'
@@ -32,7 +32,7 @@ const serverRoutes = [documentRoute, capabilitiesRoute]
 
 /**
  * The routes that need only a Dure client and no node: the API for queues and the other building blocks, keys, ranges,
- * contents lists, and their OpenAPI document. The dashboard and `adminApp` serve them.
+ * contents lists, metrics, and their OpenAPI document. The dashboard and `adminApp` serve them.
  */
 export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOptions): Hono<NodeEnv> {
   const guardRoute = ({ operationId, access }: RouteDescription) =>
@@ -56,6 +56,7 @@ export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOp
         guard((c) => operationOf(operationId, contentsAccess(c.req.query('kind')), c)),
     }),
     routerOf<typeof server>(serverRoutes, { dependenciesOf: () => server, guard: guardRoute }),
+    routerOf([clientMetricsRoute], { dependenciesOf: dure, guard: guardRoute }),
     apiRouter({ dureFor: dure, stopping, guard: guardRoute }),
   ]
   const routes = new Hono<NodeEnv>()
@@ -79,8 +80,8 @@ function keyDependenciesOf({ store }: Dure): KeyDependencies {
 /** Returns the OpenAPI document of a Dure node, reduced to the routes that are served here. */
 function servedDocument(): Document {
   const whole = openApiDocument(DURE_VERSION)
-  const served = [...apiRoutes, ...storeRoutes, contentsRoute, ...serverRoutes].map(({ path }) => path)
-  const paths = Object.entries(whole.paths).filter(([path]) => served.includes(path))
+  const served = [...apiRoutes, ...storeRoutes, contentsRoute, clientMetricsRoute, ...serverRoutes]
+  const paths = Object.entries(whole.paths).filter(([path]) => served.some((route) => route.path === path))
   const tags = paths.flatMap(([, item]) => methods.flatMap((method) => item[method]?.tags ?? []))
   return {
     ...whole,

@@ -93,6 +93,14 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     expect((await get('/v1/console', { method: 'HEAD' })).status).toBe(200)
   })
 
+  test('serves metrics to a caller that may read nothing else', async () => {
+    const { get } = await mount(framework, { authorize: (_, { id }) => id === 'getMetrics' })
+    const response = await get('/metrics')
+    expect(response.headers.get('content-type')).toContain('text/plain; version=0.0.4')
+    expect(await response.text()).toContain('\ndure_store_up 1\n')
+    expect((await (await mount(framework, { authorize: () => false })).get('/metrics')).status).toBe(403)
+  })
+
   test('serves jobs, keys, ranges and contents', async () => {
     const { dure, get, post } = await mount(framework)
     expect((await post(JOBS, '{"data":"한"}', { 'idempotency-key': 'a/b %' })).status).toBe(200)

@@ -1,7 +1,8 @@
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
-import { topicMetrics } from '../../metrics/topic-metrics.ts'
+import { blockMetrics } from '../../metrics/block-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
 const POLL_MS = 5_000
@@ -112,10 +113,8 @@ export class NodeAlerts {
         this.#notify(`${where} has dead letters: see dure dead-letter list ${name}`)
     }
     for (const { name, failed } of await readQueueStatistics(this.#store)) note(`queue ${name}`, name, failed)
-    for (const { name, value, labels: { group, topic } = {} } of await topicMetrics(
-      this.#store,
-      Date.now(),
-    )) {
+    const metrics = await blockMetrics({ store: this.#store, runtime: nodeTime }, { only: ['topics'] })
+    for (const { name, value, labels: { group, topic } = {} } of metrics) {
       if (name === 'dure_group_dead_letters') note(`group ${group} of topic ${topic}`, group, value)
     }
     this.#deadLetters = deadLetters

@@ -1,4 +1,4 @@
-import type { Metric } from '../../metrics/metric.ts'
+import { counter, type Metric } from '../../metrics/metric.ts'
 
 /** Request metrics by method, route and status. Routes are patterns rather than paths, so the cardinality is low. */
 export class HttpMetrics {
@@ -33,13 +33,6 @@ export class HttpMetrics {
   }
 
   read(): Metric[] {
-    const counter = (name: string, help: string, labels: Metric['labels'], value: number): Metric => ({
-      name,
-      help,
-      kind: 'counter',
-      value,
-      ...(labels && { labels }),
-    })
     const all = [...this.#series.values()]
     return [
       { name: 'dure_http_open_requests', help: 'Requests in flight.', kind: 'gauge', value: this.#open },
@@ -50,10 +43,10 @@ export class HttpMetrics {
         value: this.#watches,
       },
       ...all.map(({ labels, count }) =>
-        counter('dure_http_requests_total', 'Completed requests.', labels, count),
+        counter('dure_http_requests_total', 'Completed requests.', count, labels),
       ),
       ...all.map(({ labels, seconds }) =>
-        counter('dure_http_request_seconds_total', 'Total time spent serving requests.', labels, seconds),
+        counter('dure_http_request_seconds_total', 'Total time spent serving requests.', seconds, labels),
       ),
     ]
   }

@@ -5,11 +5,11 @@ import { expect, test } from 'vitest'
 const here = import.meta.dirname
 const monitoring = join(here, '../../../monitoring')
 
-test('the alerts and the board ask for metrics that nodes have', () => {
+test('the alerts and the board ask for metrics that nodes or clients export', () => {
   const sources = readdirSync(here)
     .concat(readdirSync(join(here, '../../metrics')).map((name) => `../../metrics/${name}`))
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-    .concat('../traces/trace-metrics.ts')
+    .concat('../traces/trace-metrics.ts', '../../app/client-metrics.ts')
     .map((name) => readFileSync(join(here, name), 'utf8'))
     .join('\n')
   const asked = readdirSync(monitoring).flatMap(
@@ -17,4 +17,17 @@ test('the alerts and the board ask for metrics that nodes have', () => {
   )
   expect(asked.length).toBeGreaterThan(20)
   expect(asked.filter((name) => !sources.includes(`'${name}'`))).toEqual([])
+})
+
+test('queries take the maximum of the gauges that every process reports', () => {
+  const text = readdirSync(monitoring)
+    .map((name) => readFileSync(join(monitoring, name), 'utf8'))
+    .join('\n')
+  const uses = [
+    ...text.matchAll(
+      /(max(?: by \([^)]*\) )?\()?dure_(?:queue|saga|group|outbox|two_phase|lock_longest)\w*/g,
+    ),
+  ]
+  expect(uses.length).toBeGreaterThan(10)
+  expect(uses.filter(([, maximum]) => maximum === undefined).map(([use]) => use)).toEqual([])
 })

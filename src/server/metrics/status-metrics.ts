@@ -4,15 +4,7 @@ import {
   type NodeStatus,
   type PartitionsStatus,
 } from '../../cluster/wire/node-status.ts'
-import type { Metric } from '../../metrics/metric.ts'
-
-const gauge = (name: string, help: string, value: number, labels?: Metric['labels']): Metric => ({
-  name,
-  help,
-  kind: 'gauge',
-  value,
-  ...(labels && { labels }),
-})
+import { gauge, type Metric } from '../../metrics/metric.ts'
 
 function healthMetrics(found: KeyspaceStatus): Metric[] {
   const { name: keyspace, state, replicas, configured_replicas, rebuild, survives_zone_loss } = found

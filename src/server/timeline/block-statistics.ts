@@ -1,9 +1,8 @@
 import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
-import { lockMetrics } from '../../metrics/lock-metrics.ts'
+import { blockMetrics } from '../../metrics/block-metrics.ts'
 import type { Metric } from '../../metrics/metric.ts'
-import { sagaMetrics } from '../../metrics/saga-metrics.ts'
-import { topicMetrics } from '../../metrics/topic-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import { readQueueStatistics } from './queue-statistics.ts'
 import type { BlockStatistics } from './timeline-json.ts'
 
@@ -11,18 +10,12 @@ import type { BlockStatistics } from './timeline-json.ts'
  * Computes totals over all queues, topics, locks, sagas and services. The number of rows read is capped, as for
  * `/metrics`.
  */
-export async function readBlockStatistics(
-  store: KeyValueStore,
-  nowMs: number,
-): Promise<Omit<BlockStatistics, 'at_ms'>> {
-  const [services, queues, ...found] = await Promise.all([
+export async function readBlockStatistics(store: KeyValueStore): Promise<Omit<BlockStatistics, 'at_ms'>> {
+  const [services, queues, metrics] = await Promise.all([
     countServices(store),
     readQueueStatistics(store),
-    lockMetrics(store, nowMs),
-    sagaMetrics(store),
-    topicMetrics(store, nowMs),
+    blockMetrics({ store, runtime: nodeTime }, { only: ['locks', 'sagas', 'topics'] }),
   ])
-  const metrics = found.flat()
   const sum = (name: string, state?: string): number => sumMetrics(metrics, name, state)
   return {
     jobs_waiting: queues.reduce((total, { waiting }) => total + waiting, 0),

@@ -135,7 +135,7 @@ test('many small queues are counted with a few reads', async () => {
   const dure = new Dure(store)
   for (let queue = 0; queue < 50; queue++) await dure.queue(`queue-${queue}`).add('a job')
   const range = vi.spyOn(store, 'range')
-  expect(await readBlockStatistics(store, Date.now())).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
+  expect(await readBlockStatistics(store)).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
   expect(range.mock.calls.length).toBeLessThan(20)
 })
 

@@ -122,7 +122,7 @@ export class Timeline {
       const last = this.#blocksRead
       const isKnown = last?.index === index && this.#nowMs() - last.atMs < UNCHANGED_BLOCKS_MS
       if (state === 'leader' && !isKnown) {
-        const statistics = await readBlockStatistics(store, Date.now())
+        const statistics = await readBlockStatistics(store)
         const changed = await sampleLists(store)
         const at_ms = this.#stamp()
         this.#blocks.push({ at_ms, ...statistics })

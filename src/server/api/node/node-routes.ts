@@ -1,12 +1,9 @@
 import * as z from 'zod'
+import type { Dure } from '../../../app/dure.ts'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
-import { databaseMetrics } from '../../../metrics/database-metrics.ts'
-import { lockMetrics } from '../../../metrics/lock-metrics.ts'
+import { blockMetrics } from '../../../metrics/block-metrics.ts'
 import { PROMETHEUS_CONTENT_TYPE, renderPrometheus } from '../../../metrics/prometheus.ts'
-import { queueMetrics } from '../../../metrics/queue-metrics.ts'
-import { sagaMetrics } from '../../../metrics/saga-metrics.ts'
-import { topicMetrics } from '../../../metrics/topic-metrics.ts'
-import { twoPhaseMetrics } from '../../../metrics/two-phase-metrics.ts'
+import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { traceMetrics } from '../../traces/trace-metrics.ts'
 import { routeWith } from '../definition.ts'
 import { type NodeDependencies, type NodeRoute, nodeRoute } from '../node-route.ts'
@@ -17,6 +14,22 @@ import { members, membersOf, nodeStatus } from './status-schemas.ts'
 const READY_LAG_MAX = 1_000
 
 const monitoring = { method: 'GET', tag: 'cluster', access: 'view', isLocal: true } as const
+
+const getMetrics = {
+  ...monitoring,
+  operationId: 'getMetrics',
+  path: '/metrics',
+  summary: 'Returns Prometheus metrics.',
+  permission: 'view',
+  responses: { 200: { description: 'Metrics in the Prometheus text format.', body: 'text/plain' } },
+} as const
+
+/** `/metrics` outside a node. */
+export const clientMetricsRoute = routeWith<Dure>()({
+  ...getMetrics,
+  handle: async ({ c }, dure) =>
+    c.body(await dure.metrics(), 200, { 'content-type': PROMETHEUS_CONTENT_TYPE }),
+})
 
 export const statusRoutes: readonly NodeRoute[] = [
   nodeRoute({
@@ -58,23 +71,10 @@ export const statusRoutes: readonly NodeRoute[] = [
     },
   }),
   nodeRoute({
-    ...monitoring,
-    operationId: 'getMetrics',
-    path: '/metrics',
-    summary: 'Returns Prometheus metrics.',
-    permission: 'view',
-    responses: { 200: { description: 'Metrics in the Prometheus text format.', body: 'text/plain' } },
+    ...getMetrics,
     async handle({ c }, { node, store, overview = store, traces, metrics }) {
-      const nowMs = Date.now()
-      const blocks = await Promise.all([
-        lockMetrics(overview, nowMs),
-        queueMetrics(overview),
-        databaseMetrics(overview),
-        sagaMetrics(overview),
-        twoPhaseMetrics(overview, nowMs),
-        topicMetrics(overview, nowMs),
-      ])
-      const all = [...node.metrics(), ...blocks.flat(), ...traceMetrics(traces.statistics), ...metrics.read()]
+      const blocks = await blockMetrics({ store: overview, runtime: nodeTime })
+      const all = [...node.metrics(), ...blocks, ...traceMetrics(traces.statistics), ...metrics.read()]
       return c.body(renderPrometheus(all), 200, { 'content-type': PROMETHEUS_CONTENT_TYPE })
     },
   }),

@@ -1,0 +1,68 @@
+import { aborted, type BlockContext } from '../blocks/core/block-context.ts'
+import { errorText } from '../blocks/core/error-text.ts'
+import { checkHealth, type Health, PROBE_TIMEOUT_MS } from '../blocks/core/health.ts'
+import { logOf } from '../blocks/core/monitor.ts'
+import { groupBy } from '../foundation/collections/group-by.ts'
+import { blockMetrics } from '../metrics/block-metrics.ts'
+import { counter, gauge, type Metric } from '../metrics/metric.ts'
+import { renderPrometheus } from '../metrics/prometheus.ts'
+import type { CallOptions } from '../ports/key-value/key-value-store.ts'
+import type { Components } from './components.ts'
+
+/** Half of Prometheus' default scrape timeout. */
+const TIMEOUT_MS = 5_000
+
+/** Implements `dure.metrics()`. */
+export async function clientMetrics(
+  components: Components,
+  { signal, timeoutMs = TIMEOUT_MS }: CallOptions = {},
+): Promise<string> {
+  const { context } = components
+  const health = await checkHealth(context, { signal, timeoutMs: Math.min(timeoutMs, PROBE_TIMEOUT_MS) })
+  const { state, latencyMs } = health.connection
+  // An engine that commits only single keys has no blocks.
+  const hasBlocks = context.store.guarantees.commit !== 'key'
+  const stored =
+    state === 'up' && hasBlocks
+      ? await storedMetrics(context, Math.max(1, timeoutMs - latencyMs), signal)
+      : []
+  // An abort says nothing about the store, so it must not be reported as an outage.
+  if (signal?.aborted) throw aborted(signal)
+  return renderPrometheus([...healthMetrics(health), ...processCounters(components), ...stored])
+}
+
+async function storedMetrics(
+  context: BlockContext,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<Metric[]> {
+  const deadline = new AbortController()
+  const timer = context.runtime.timer(timeoutMs, () => deadline.abort())
+  const onError = (collector: string, err: unknown): void => {
+    if (signal?.aborted) return
+    const reason = deadline.signal.aborted ? 'reading them took too long: raise timeoutMs' : errorText(err)
+    logOf(context).warnOnce(
+      { event: 'metrics-incomplete', err },
+      `the metrics of ${collector} are missing: ${reason}`,
+    )
+  }
+  const either = signal === undefined ? deadline.signal : AbortSignal.any([signal, deadline.signal])
+  return blockMetrics(context, { timeoutMs, signal: either, onError }).finally(() => timer.cancel())
+}
+
+const healthMetrics = ({ connection: { state, latencyMs }, workers }: Health): Metric[] => [
+  gauge('dure_store_up', '1 if the store responded to a read from this process.', Number(state === 'up')),
+  gauge('dure_store_latency_seconds', 'How long a read took to succeed or fail.', latencyMs / 1_000),
+  ...[...groupBy(workers, ({ kind, name, state }) => `${kind} ${state} ${name}`).values()].map((same) => {
+    const { kind, name, state } = same[0]!
+    return gauge('dure_workers', 'Background workers of this process.', same.length, { kind, name, state })
+  }),
+]
+
+/** What only this process knows. Queries add these up over all processes. */
+const processCounters = ({ transactions: { counts }, locks }: Components): Metric[] => [
+  counter('dure_transactions_total', 'Finished calls of transact.', counts.transactions),
+  counter('dure_transaction_runs_total', 'Runs of transactions, including retries.', counts.transactionRuns),
+  counter('dure_locks_acquired_total', 'Acquired locks.', locks.counts.locks),
+  counter('dure_lock_wait_seconds_total', 'Time spent acquiring locks.', locks.counts.lockWaitMs / 1_000),
+]
