@@ -92,6 +92,7 @@ export type { Job, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { FailedAttempt } from '../blocks/queue/job-rows.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
 export type { JobOptions } from '../blocks/queue/new-jobs.ts'
+export type { PurgedJobs, PurgeOptions } from '../blocks/queue/purge-jobs.ts'
 export { type AddedJob, Queue } from '../blocks/queue/queue.ts'
 export type { AddManyOptions, AddOptions, QueueOptions } from '../blocks/queue/queue-options.ts'
 export type { RemoteJobs } from '../blocks/queue/remote/remote-jobs.ts'
@@ -106,7 +107,14 @@ export type {
 } from '../blocks/queue/remote/remote-types.ts'
 export type { BatchHandler, BatchOutcomes, WorkManyOptions } from '../blocks/queue/worker/batch-collector.ts'
 export type { Reserving } from '../blocks/reservation/reservations.ts'
-export type { ListSagasOptions, SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
+export type {
+  ListSagasOptions,
+  SagaState,
+  SagaStateOptions,
+  SagaSummary,
+  StepState,
+} from '../blocks/saga/inspect.ts'
+export type { PurgedRuns } from '../blocks/saga/purge.ts'
 export {
   Saga,
   type SagaOptions,

@@ -178,12 +178,14 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
       pages ? steps.jobs('render', dure.queue<number, number>('pages'), pages) : steps.continueAsNew([1, 2]),
     )
     await using _books = await book.work()
-    expect(await (await book.start(undefined, { id: 'a' })).result()).toEqual([2, 4])
+    expect(await (await book.start(undefined, { id: 'a', key: 'k' })).result()).toEqual([2, 4])
     expect(await collect(book.list())).toHaveLength(1)
+    expect(await book.purge({ key: 'k' })).toEqual({ runs: 1, jobs: 2, kept: [] })
   },
   async 'reader:+saga/trip'(dure) {
     const run = dure.saga('trip', ignore).get('a')
     expect([await run.result(), (await run.state())?.id]).toEqual([['room', 40], 'a'])
+    expect(await collect(dure.saga('trip', ignore).list({ newestFirst: true }))).toHaveLength(1)
   },
   async 'writer:+schedule/tick'(dure) {
     const mended = withResolvers<unknown>()

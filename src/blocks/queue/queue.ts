@@ -50,6 +50,7 @@ import {
   newJob,
 } from './new-jobs.ts'
 import { foreignAddOptions } from './option-advice.ts'
+import { type PurgedJobs, type PurgeOptions, purgeQueue } from './purge-jobs.ts'
 import {
   type AddManyOptions,
   type AddOptions,
@@ -352,6 +353,14 @@ export class Queue<Data, Result = void> {
       'select jobs with queue.list(), and cancel each with queue.get(id).cancel()',
     )
     return clearQueue(this.#access, options)
+  }
+
+  /**
+   * Deletes the ended jobs with this key: their results, progress, dead letters and idempotency keys. Reports the jobs
+   * that have not ended. An interrupted purge can be repeated.
+   */
+  purge(options: PurgeOptions): Promise<PurgedJobs> {
+    return purgeQueue(this.#access, options)
   }
 
   /**

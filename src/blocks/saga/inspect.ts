@@ -1,33 +1,34 @@
 import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
-import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import type {
-  CallOptions,
-  KeyValueStore,
-  ReadOptions,
-  StoredRow,
-} from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { readPage } from '../core/rows/read-pages.ts'
 import { countJobs } from '../queue/job-counts.ts'
+import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
-import { readState } from './storage/fan-out.ts'
+import { type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
+import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
+import { isPosition, lastPartOf, positionOf } from './storage/run-index.ts'
 import {
   identityOf,
+  isCancelled,
   logRange,
   NEVER,
+  PHASES,
   type Phase,
   parseQueueName,
-  type RunRecord,
   readEnd,
   readRun,
   readStep,
@@ -65,11 +66,25 @@ export interface SagaSummary {
   readonly errorDetails?: ErrorDetails
   /** The id of the trace that its steps belong to. */
   readonly trace?: string
+  /** Set if the saga is compensated because it or its parent was cancelled, or its parent failed. */
+  readonly isCancelled?: true
+  /** The saga and the step that started this one with `steps.call`. */
+  readonly parent?: { readonly saga: string; readonly id: string; readonly step: string }
+  /** In a list with `newestFirst`: the value of `after` that continues the list. */
+  readonly cursor?: string
 }
 
 export interface SagaState extends SagaSummary {
   /** The steps, in the order in which they started. */
   readonly steps: readonly StepState[]
+  /** With `results`: the stored input, and the result if the saga is done. */
+  readonly input?: unknown
+  readonly result?: unknown
+}
+
+export interface SagaStateOptions extends CallOptions {
+  /** Adds the saga's input and result, and the results of its steps, as stored in JSON. */
+  readonly results?: boolean | undefined
 }
 
 export interface StepState {
@@ -87,8 +102,19 @@ export interface StepState {
   readonly dueAtMs?: number
   /**
    * The jobs that a `steps.jobs` step added. `ended` counts the finished ones, and is set only while the step waits.
+   * `results` adds `idPrefix`, which an input's index completes to a job id, and the `failedIds` of up to 20 dead letters.
    */
-  readonly jobs?: { readonly queue: string; readonly count: number; readonly ended?: number }
+  readonly jobs?: {
+    readonly queue: string
+    readonly count: number
+    readonly ended?: number
+    readonly idPrefix?: string
+    readonly failedIds?: readonly string[]
+  }
+  /** The saga that a `steps.call` step started. */
+  readonly child?: { readonly saga: string; readonly id: string }
+  /** With `results`: what the step returned. Absent for jobs whose results exceed 1 MB in total. */
+  readonly result?: unknown
 }
 
 export const SAGA_STATES: readonly SagaSummary['state'][] = [
@@ -99,15 +125,17 @@ export const SAGA_STATES: readonly SagaSummary['state'][] = [
   'undone',
   'stuck',
 ]
-const PAGE_ROWS = 500
+const FAILED_IDS_MAX = 20
 const SCANNED_ROWS_MAX = 5_000
 
-/** Selects a page of sagas, which are sorted by id. */
+/** Selects a page of sagas. */
 export interface ListSagasOptions extends CallOptions {
   readonly state?: SagaSummary['state'] | undefined
   /** Lists only the sagas with this key. */
   readonly key?: string | undefined
-  /** Starts after this id, which need not exist any more. */
+  /** Sorts by start time, latest first, instead of by id. */
+  readonly newestFirst?: boolean | undefined
+  /** Starts after this id, or with `newestFirst` after this `cursor`. That saga need not exist any more. */
   readonly after?: string | undefined
   /** Maximum number of sagas (default: all). */
   readonly limit?: number | undefined
@@ -116,13 +144,14 @@ export interface ListSagasOptions extends CallOptions {
 const listOptionNames: Names<ListSagasOptions> = {
   state: true,
   key: true,
+  newestFirst: true,
   after: true,
   limit: true,
   ...callNames,
 }
 
 /**
- * Lists the sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. No snapshot is
+ * Lists the sagas with this name. A saga whose row is malformed is listed as `stuck`. No snapshot is
  * held between pages, so the caller may iterate as slowly as it likes.
  */
 export async function* listSagas(
@@ -132,25 +161,41 @@ export async function* listSagas(
   { consistency }: Pick<ReadOptions, 'consistency'> = {},
 ): AsyncGenerator<SagaSummary> {
   checkListOptions(context, options)
-  const { state, key, after, limit = Number.POSITIVE_INFINITY, signal, timeoutMs } = options
-  let range = prefixRange(rowKey(saga, 'run'))
-  if (after !== undefined) range = { ...range, from: rowKey(saga, 'run', after, '') }
-  const pageRows = state === undefined && key === undefined ? Math.min(limit, PAGE_ROWS) : PAGE_ROWS
-  for (let left = limit; ; ) {
-    const page: StoredRow[] = []
-    for await (const row of context.store.range(range, { signal, timeoutMs, consistency, limit: pageRows }))
-      page.push(row)
-    const nowMs = context.runtime.clock.wallMs()
-    for (const row of page) {
-      const id = text(row.key).split('\0')[3]!
-      const summary = summaryOf(saga, id, readOrStuck(row, `the saga ${saga}/${id}`), nowMs)
-      if (!matches(summary, options)) continue
-      yield summary
-      if (--left === 0) return
-    }
-    if (page.length < pageRows) return
-    range = { ...range, from: Uint8Array.of(...page.at(-1)!.key, 0) }
+  let left = options.limit ?? Number.POSITIVE_INFINITY
+  for await (const summary of candidates(context, saga, options, consistency)) {
+    if (!matches(summary, options)) continue
+    yield summary
+    if (--left === 0) return
   }
+}
+
+async function* candidates(
+  context: BlockContext,
+  saga: string,
+  { state, key, after, newestFirst, limit = Number.POSITIVE_INFINITY, signal, timeoutMs }: ListSagasOptions,
+  consistency?: ReadOptions['consistency'],
+): AsyncGenerator<SagaSummary> {
+  const lists = state === 'waiting' ? (['running', 'undoing'] as const) : state && [state]
+  const query = { saga, lists: lists ?? PHASES, key, after, limit, call: { signal, timeoutMs, consistency } }
+  for await (const found of (newestFirst ? newestRuns : runsById)(context, query))
+    yield {
+      ...summaryOf(context, found),
+      ...(newestFirst && { cursor: positionOf(found.run.startedAt, found.id) }),
+    }
+}
+
+/** Returns the runs that failed and were compensated, latest end first. Cancelled runs are left out. */
+export async function recentFailures(
+  context: BlockContext,
+  saga: string,
+  { sinceMs, limit, ...call }: ReadOptions & { readonly sinceMs: number; readonly limit: number },
+): Promise<SagaSummary[]> {
+  const failures: SagaSummary[] = []
+  for await (const found of newestRuns(context, { saga, lists: ['failed'], limit, call })) {
+    if (found.run.endedAt! < sinceMs) break
+    if (failures.push(summaryOf(context, found)) === limit) break
+  }
+  return failures
 }
 
 const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
@@ -166,16 +211,15 @@ export async function readSagaPage(
   options: ListSagasOptions & { readonly limit: number },
 ): Promise<{ readonly sagas: readonly SagaSummary[]; readonly next: string | undefined }> {
   checkListOptions(context, options)
-  const { state, key, limit, ...rest } = options
-  const rowsMax = state === undefined && key === undefined ? limit + 1 : SCANNED_ROWS_MAX
+  const { limit } = options
   const sagas: SagaSummary[] = []
   let rows = 0
-  for await (const summary of listSagas(context, saga, { ...rest, limit: rowsMax })) {
+  for await (const summary of candidates(context, saga, { ...options, limit: limit + 1 })) {
     if (matches(summary, options)) {
-      if (sagas.length === limit) return { sagas, next: sagas.at(-1)!.id }
+      if (sagas.length === limit) return { sagas, next: sagas.at(-1)!.cursor ?? sagas.at(-1)!.id }
       sagas.push(summary)
     }
-    if (++rows === rowsMax) return { sagas, next: summary.id }
+    if (++rows === SCANNED_ROWS_MAX) return { sagas, next: summary.cursor ?? summary.id }
   }
   return { sagas, next: undefined }
 }
@@ -183,7 +227,14 @@ export async function readSagaPage(
 function checkListOptions(context: BlockContext, options: ListSagasOptions): void {
   const misplaced = { status: { meant: 'state' }, cursor: { meant: 'after' } }
   checkOptionNames(context, options, { call: 'saga.list', names: listOptionNames, misplaced })
-  const { state, key, after, limit } = options
+  const { state, key, after, limit, newestFirst = false } = options
+  if (typeof newestFirst !== 'boolean')
+    refuseArgument(`newestFirst is ${described(newestFirst)}`, 'use true or false')
+  if (newestFirst && after !== undefined && !isPosition(after))
+    refuseArgument(
+      `after is ${described(after)}`,
+      'with newestFirst, pass the cursor of the last saga of the previous page',
+    )
   if (state !== undefined && !SAGA_STATES.includes(state))
     refuseArgument(`state is ${described(state)}`, `use one of ${SAGA_STATES.join(', ')}`)
   keyOf({}, undefined, key)
@@ -191,15 +242,6 @@ function checkListOptions(context: BlockContext, options: ListSagasOptions): voi
     refuseArgument(`after is ${described(after)}`, 'pass the id of the last saga of the previous page')
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
     refuseArgument(`limit is ${described(limit)}`, 'use a positive integer')
-}
-
-function readOrStuck(row: StoredRow, what: string): RunRecord {
-  try {
-    return readRun(row, what)
-  } catch (error) {
-    const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
-    return { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
-  }
 }
 
 export const sagaNames = (
@@ -257,11 +299,12 @@ export async function countOpenSagas(
 }
 
 export async function readSaga(
-  { store, runtime }: BlockContext,
+  context: BlockContext,
   saga: string,
   id: string,
-  { identity, ...options }: RunCall = {},
+  { identity, results, ...options }: RunCall & SagaStateOptions = {},
 ): Promise<SagaState | undefined> {
+  const { store, runtime } = context
   const stored = await store.get(rowKey(saga, 'run', id), options)
   if (!stored.exists) return undefined
   const record = readRun(stored, `the saga ${saga}/${id}`)
@@ -285,15 +328,48 @@ export async function readSaga(
   const states: StepState[] = []
   for (const [name, step] of steps) {
     const state = stepStateOf(name, step, nowMs, record.endedAt !== undefined)
-    if (step.jobs === undefined) {
-      states.push(state)
-      continue
+    const result = results ? resultOf(step) : undefined
+    let jobs: StepState['jobs']
+    if (step.jobs !== undefined) {
+      const { queue, count, token } = step.jobs
+      const open =
+        state.state === 'waiting' ? await readState(store, { saga, id, token }, options) : undefined
+      const idPrefix = jobIdOf({ saga, id, token }, '')
+      jobs = { queue, count, ...(open && { ended: open.state.collectedCount }) }
+      if (results)
+        jobs = { ...jobs, idPrefix, failedIds: await deadLetterIds(store, queue, idPrefix, options) }
     }
-    const { queue, count, token } = step.jobs
-    const open = state.state === 'waiting' ? await readState(store, { saga, id, token }, options) : undefined
-    states.push({ ...state, jobs: { queue, count, ...(open && { ended: open.state.collectedCount }) } })
+    states.push({ ...state, ...(jobs && { jobs }), ...(result !== undefined && { result }) })
   }
-  return { ...summaryOf(saga, id, record, nowMs), steps: states }
+  const values = results ? await readSagaValues(context, saga, id, options) : undefined
+  return { ...summaryOf(context, { saga, id, run: record }), ...values, steps: states }
+}
+
+function resultOf({ end, jobs }: StepRecord): unknown {
+  if (end === undefined || 'failed' in end) return undefined
+  if (jobs?.outcomes !== 'journal') return end.result
+  return (end.result as readonly JobEnd[]).map((job) => {
+    if ('failed' in job) return { status: 'rejected', reason: job.failed.message }
+    return jobs.allSettled ? { status: 'fulfilled', value: job.result } : job.result
+  })
+}
+
+async function deadLetterIds(
+  store: KeyValueStore,
+  queue: string,
+  idPrefix: string,
+  options: CallOptions,
+): Promise<string[] | undefined> {
+  try {
+    const range = prefixRange(queueKey(queue, 'dead', idPrefix))
+    return (await readPage(store, range, { ...options, limit: FAILED_IDS_MAX, valueBytesMax: 0 })).map(
+      ({ key }) => lastPartOf(key),
+    )
+  } catch (error) {
+    // A role for the saga is enough to read its state, without the queue's dead letters.
+    if (hasCode(error, 'forbidden')) return undefined
+    throw error
+  }
 }
 
 /** The input of a saga, and its result if it is done. */
@@ -318,13 +394,17 @@ export async function readSagaValues(
 
 const parseJson = (bytes: Uint8Array) => JSON.parse(text(bytes))
 
-function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {
+export function summaryOf(
+  { runtime }: BlockContext,
+  { saga, id, run: record }: Omit<FoundRun, 'version'>,
+): SagaSummary {
+  const parent = record.owner ?? record.parent
   const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck, group, generation } = record
   const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
   const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
   const isActive = phase === 'running' || phase === 'undoing'
-  const isWaiting = isActive && dueAt > nowMs
+  const isWaiting = isActive && dueAt > runtime.clock.wallMs()
   return {
     saga,
     id,
@@ -339,6 +419,8 @@ function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): 
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(trace !== undefined && { trace }),
+    ...(isCancelled(record) && { isCancelled: true }),
+    ...(parent && { parent: { saga: parent.saga, id: parent.id, step: parent.step } }),
   }
 }
 
@@ -363,6 +445,7 @@ function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnd
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(isWaiting && untilMs !== NEVER && { dueAtMs: untilMs }),
+    ...(record.child && { child: record.child }),
   }
 }
 

@@ -12,7 +12,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
 import { logOf } from '../core/monitor.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
-import { readSaga, type SagaState } from './inspect.ts'
+import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
 import { encodeResult } from './storage/journal.ts'
@@ -167,7 +167,7 @@ export class SagaRun<Result = unknown> {
    * Returns the state of the saga and of its steps, or undefined if it does not exist or was removed after its
    * retention.
    */
-  state(options?: CallOptions): Promise<SagaState | undefined> {
+  state(options?: SagaStateOptions): Promise<SagaState | undefined> {
     return readSaga(this.#context, this.#saga, this.id, { ...options, identity: this.#identity })
   }
 

@@ -23,11 +23,13 @@ import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { checkWorkLimits } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkKeyOptions, type KeyOptions, storeLimits } from '../queue/keys/key-limits.ts'
+import type { PurgeOptions } from '../queue/purge-jobs.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import type { SagaSummary } from './inspect.ts'
 import { type ListSagasOptions, listSagas } from './inspect.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './option-advice.ts'
+import { type PurgedRuns, purgeSaga } from './purge.ts'
 import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
@@ -248,12 +250,17 @@ export class Saga<Input = unknown, Result = unknown> {
     return new SagaRun<Result>(this.#context, this.name, resolvedId(rowKey(this.name, 'run'), id), true)
   }
 
-  /**
-   * Lists the sagas of all versions, sorted by id, including ended ones that are still retained. Filters use no index:
-   * sagas are scanned until `limit` of them match.
-   */
+  /** Lists the sagas of all versions, by id or newest first, including ended ones that are still retained. */
   list(options?: ListSagasOptions): AsyncIterable<SagaSummary> {
     return listSagas(this.#context, this.name, options)
+  }
+
+  /**
+   * Deletes the ended runs with this key, with their children and the jobs of `steps.jobs`, and reports the runs that
+   * must stay. An interrupted purge can be repeated.
+   */
+  purge(options: PurgeOptions): Promise<PurgedRuns> {
+    return purgeSaga(this.#context, this.name, options)
   }
 
   /**

@@ -11,8 +11,10 @@ import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
 import { type KeyOptions, keyOf, withKey } from '../queue/keys/key-limits.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
+import type { Creation } from '../transaction/creations.ts'
 import type { Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
+import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
 import {
   checkSagaId,
   enqueueSaga,
@@ -50,7 +52,7 @@ interface NewSaga {
 }
 
 /** The contents of the commit that starts a saga. */
-export interface SagaStart {
+export interface SagaStart extends Creation {
   readonly id: string
   readonly run: RunRecord
   /** The input, as JSON. */
@@ -108,12 +110,15 @@ async function repeatedId(
 
 export function startOf(name: string, id: string, run: RunRecord, encoded: Uint8Array): SagaStart {
   const key = rowKey(name, 'run', id)
+  const [put, ...entries] = putRun(name, id, run)
   const operations: Operation[] = [
     ...enqueueSaga(name, id, run, Math.max(run.startedAt, run.dueAt)),
-    { kind: 'put', key, value: utf8(JSON.stringify(run)) },
+    put!,
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
+    ...entries,
   ]
-  return { id, run, input: encoded, unused: { key, version: absent }, operations }
+  const optional = { operations: entries, instead: { kind: 'delete', key: sentinelKey(name) } } as const
+  return { id, run: asIndexed(run), input: encoded, optional, unused: { key, version: absent }, operations }
 }
 
 /** Validates a saga's input, and encodes it for storage. */

@@ -24,6 +24,7 @@ import type { JoinIndexRead } from '../keyspace/indexes/keyspace-index.ts'
 import { Keyspace, type KeyspaceHandle } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
 import type { UsedRows } from './contention/footprint.ts'
+import { fittingOperations } from './creations.ts'
 import { addIndexChanges } from './index-changes.ts'
 import {
   type Changes,
@@ -370,8 +371,9 @@ export class Attempt implements Tx, Staging {
     if (this.#writeSets !== undefined) {
       for (const writes of this.#writeSets.values()) await writes.addTo(changes)
     }
-    this.#operations = changes.operations
-    return changes
+    const fitting = fittingOperations(changes)
+    this.#operations = fitting
+    return { operations: fitting, comparisons }
   }
 
   /**

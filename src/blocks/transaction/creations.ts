@@ -1,7 +1,9 @@
 import { equalBytes } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
-import type { Changes, ReadKey, WriteSet } from './participant.ts'
+import { withoutRepeats } from '../core/rows/commit-size.ts'
+import type { Changes, OptionalWrites, ReadKey, WriteSet } from './participant.ts'
 
 /**
  * The writes that create an item, such as a job or a saga. `unused` is the condition that its unique key does not exist
@@ -12,6 +14,7 @@ export interface Creation {
   readonly unused?: Comparison | undefined
   /** A write that is made even if the item exists already and `operations` are skipped. */
   readonly always?: Operation | undefined
+  readonly optional?: OptionalWrites
 }
 
 export const commitsOf = ({ operations, unused, always }: Creation): StagedCommit[] => [
@@ -60,7 +63,7 @@ export class Creations implements WriteSet {
   async addTo(commit: Changes): Promise<void> {
     for (let i = 0; i < this.#creations.length; i++) {
       const { operations, comparison } = await (this.#checked[i] ?? this.#check(this.#creations[i]!))
-      const { always } = await this.#creations[i]!
+      const { always, optional } = await this.#creations[i]!
       if (always !== undefined) write(commit, always)
       if (comparison !== undefined) {
         // If the transaction creates several items with the same unique key, only the first takes effect.
@@ -68,6 +71,7 @@ export class Creations implements WriteSet {
         commit.comparisons.push(comparison)
       }
       for (const operation of operations) write(commit, operation)
+      if (optional !== undefined) commit.optional = [...(commit.optional ?? []), optional]
     }
   }
 
@@ -78,6 +82,16 @@ export class Creations implements WriteSet {
     const { exists, version } = await this.#read(key)
     return { operations: exists ? [] : operations, comparison: { key, version } }
   }
+}
+
+/** Returns the operations of a commit, without the optional ones if they do not fit. */
+export function fittingOperations({ operations, optional }: Changes): Operation[] {
+  if (optional === undefined || operations.length <= limits.commitOperationsMax) return operations
+  const dropped = new Set(optional.flatMap((writes) => writes.operations))
+  return [
+    ...operations.filter((each) => !dropped.has(each)),
+    ...withoutRepeats(optional.map(({ instead }) => instead)),
+  ]
 }
 
 /**

@@ -57,6 +57,13 @@ export type ReadKey = (key: Uint8Array) => Promise<Stored>
 export interface Changes {
   readonly operations: Operation[]
   readonly comparisons: Comparison[]
+  optional?: OptionalWrites[]
+}
+
+/** Writes that are replaced if a transaction has too many. Several items may share one replacement. */
+export interface OptionalWrites {
+  readonly operations: readonly Operation[]
+  readonly instead: Operation
 }
 
 /**

@@ -86,6 +86,11 @@ export class ActivityTally {
     }
   }
 
+  /** Removes a job key, and returns whether it was counted. The totals stay. */
+  forget(key: string): boolean {
+    return this.#keys.delete(key)
+  }
+
   encode(): Uint8Array {
     const { done, failed, wait, run } = this
     const stored: StoredTally = { done, failed, wait, run, keys: this.busiestKeys(KEYS_PER_ROW) }

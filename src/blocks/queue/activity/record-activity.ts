@@ -1,14 +1,17 @@
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf, type Monitor, monitorOf } from '../../core/monitor.ts'
+import { partRange } from '../job-rows.ts'
 import {
   ActivityTally,
   activityKey,
   type EndedAttempt,
   MINUTE_MS,
   MINUTES,
+  minuteOfKey,
   SHARDS,
 } from './activity-tally.ts'
 
@@ -46,6 +49,28 @@ export function recordAttempt(context: BlockContext, queue: string, attempt: End
 /** Stores what this client has counted for the queue. Never rejects. */
 export const flushActivity = (context: BlockContext, queue: string): Promise<void> | undefined =>
   recorders.get(monitorOf(context))?.get(queue)?.close()
+
+/** Removes a job key from the stored statistics. Another client may still store counts of its last 10 seconds. */
+export async function forgetKey(
+  context: BlockContext,
+  queue: string,
+  jobKey: string,
+  call: CallOptions,
+): Promise<void> {
+  const { store, runtime } = context
+  await flushActivity(context, queue)
+  for await (const { key, value, version } of store.range(partRange(queue, 'activity'), call)) {
+    const tally = new ActivityTally().merge(value)
+    if (!tally.forget(jobKey)) continue
+    const ttlMs = Math.max(
+      Math.ceil((minuteOfKey(key) + MINUTES) * MINUTE_MS - runtime.clock.wallMs()),
+      MINUTE_MS,
+    )
+    const operations = [{ kind: 'put', key, value: tally.encode(), ttlMs }] as const
+    const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, call)
+    if (!committed) return forgetKey(context, queue, jobKey, call)
+  }
+}
 
 /**
  * Collects one client's job statistics for one queue in memory, and periodically adds them to stored rows that all

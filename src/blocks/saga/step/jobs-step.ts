@@ -28,6 +28,7 @@ import {
   readOutcomes,
   readState,
   sourceKey,
+  tokenPrefix,
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import { DATA_BYTES_MAX, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
@@ -178,9 +179,8 @@ async function addJobs(
   if (existing?.jobs !== undefined && existing.jobs.added === existing.jobs.count)
     return scheduler.begin(call, existing)
   const { allSettled = false, key, priority, delayMs, runAt, expiresInMs } = options
-  const token = [Math.floor(scheduler.nowMs()), context.runtime.random.id()]
-    .map((part) => part.toString(36))
-    .join('')
+  const prefix = tokenPrefix(journal.run) || Math.floor(scheduler.nowMs()).toString(36)
+  const token = prefix + context.runtime.random.id().toString(36)
   let jobs: JobsRecord = existing?.jobs ?? {
     queue: source.name,
     token,

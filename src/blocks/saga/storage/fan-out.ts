@@ -9,7 +9,7 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { deleteRows } from './delete-rows.ts'
-import { type Failure, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
+import { type Failure, type RunRecord, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
 
 // Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
 // outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
@@ -46,7 +46,12 @@ const stateKey = ({ saga, id, token }: FanOutId): Uint8Array => rowKey(saga, 'fa
 const outcomesKey = ({ saga, id, token }: FanOutId, first = ''): Uint8Array =>
   rowKey(saga, 'fan', id, `b${token}\0${first}`)
 
-export const jobIdOf = ({ token }: FanOutId, index: number | ''): string => `saga-${token}-${index}`
+/** The start of all tokens of a run, by which `purge` finds its jobs. Empty if an earlier release started the run. */
+export const tokenPrefix = ({ runId }: RunRecord): string => runId?.padStart(11, '0') ?? ''
+
+export const jobIdPrefix = (token: string): string => `saga-${token}`
+
+export const jobIdOf = ({ token }: FanOutId, index: number | ''): string => `${jobIdPrefix(token)}-${index}`
 
 /**
  * Each job that `steps.jobs` adds carries a callback string, which identifies the step that gets its outcome. Returns

@@ -23,6 +23,7 @@ import {
   withRefused,
 } from './inbox.ts'
 import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
+import { asIndexed, isUnlisted, putRun, sentinelKey } from './run-index.ts'
 import {
   DATA_BYTES_MAX,
   enqueueSaga,
@@ -137,6 +138,8 @@ export class Journal {
       { record, version: run!.version },
       readInbox(saga, id, inbox!),
     )
+    // The process of an earlier release that wrote this run may have written others.
+    if (await isUnlisted(store, { saga, id, run: record }, { signal })) await store.delete(sentinelKey(saga))
     if (record.hasStaleSteps) await journal.#deleteStaleSteps()
     if (cached?.runVersion === run!.version) {
       journal.input = cached.input
@@ -235,8 +238,8 @@ export class Journal {
   /** Stores the state of the saga, and keeps the claim. */
   async writeRun(record: RunRecord): Promise<void> {
     const own = this.#runRow()
-    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value: encode(record) }])
-    this.#run = { record, version: version! }
+    const version = await this.#commit(own, putRun(this.claimed.saga, this.claimed.id, record, this.run))
+    this.#run = { record: asIndexed(record), version: version! }
   }
 
   /**
@@ -247,8 +250,11 @@ export class Journal {
     const own = this.#runRow()
     const { saga, id, leave, keyTargets } = this.claimed
     const queueRow = enqueueSaga(saga, id, record, this.#context.runtime.clock.wallMs())
-    const put: Operation = { kind: 'put', key: own.key, value: encode(withKeyTargets(record, keyTargets)) }
-    const operations = [...leave(), ...queueRow, put, ...more]
+    const called = [...this.steps.values()].flatMap(({ child }) => child?.saga ?? [])
+    const childSagas =
+      called.length === 0 ? record.childSagas : [...new Set([...(record.childSagas ?? []), ...called])]
+    const next = withKeyTargets({ ...record, childSagas }, keyTargets)
+    const operations = [...leave(), ...queueRow, ...putRun(saga, id, next, this.run), ...more]
     return (await this.#commit(own, operations, this.#inbox)) !== undefined
   }
 
@@ -328,4 +334,4 @@ export function checkDataSize(json: string, what: string): void {
   )
 }
 
-const encode = (record: RunRecord | StepRecord): Uint8Array => utf8(JSON.stringify(record))
+const encode = (record: StepRecord): Uint8Array => utf8(JSON.stringify(record))

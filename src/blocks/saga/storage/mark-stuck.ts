@@ -1,9 +1,9 @@
-import { utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { ClaimedSaga } from './journal.ts'
+import { putRun, sentinelKey } from './run-index.ts'
 import { enqueueSaga, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 /**
@@ -24,8 +24,8 @@ export async function markStuck(
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'
     const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error, runtime) } as const
     const next: RunRecord = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
-    operations.push({ kind: 'put', key, value: utf8(JSON.stringify(next)) })
-  }
+    operations.push(...putRun(saga, id, next, run))
+  } else operations.push({ kind: 'delete', key: sentinelKey(saga) })
   await store.commit({ comparisons: [claim], operations })
 }
 

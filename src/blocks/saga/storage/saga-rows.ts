@@ -11,9 +11,10 @@ import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
- * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`.
+ * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
+ * `run-index.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'log' | 'run' | 'used'
+type Part = 'end' | 'fan' | 'in' | 'list' | 'log' | 'run' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -42,6 +43,10 @@ export interface RunRecord {
   readonly scopesUndo?: true
   readonly version: number
   readonly phase: Phase
+  /** The phase under which the index lists the run. It differs from `phase` only after a write of an earlier release. */
+  readonly indexedPhase?: Phase
+  /** The sagas that `steps.call` has started, also in steps that are no longer in the journal. */
+  readonly childSagas?: readonly string[]
   readonly startedAt: number
   /** When a worker may claim the saga. It is part of the key of the queue row. */
   readonly dueAt: number
@@ -194,6 +199,12 @@ export interface Failure {
 
 export const identityOf = ({ runId, startedAt }: RunRecord): string => runId ?? `${startedAt}`
 
+/** A cancellation has no error details. Neither have the failures of release 0.2, so older runs need a known reason. */
+export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boolean =>
+  error !== undefined &&
+  errorDetails === undefined &&
+  (scopesUndo ?? /^(it was cancelled|its parent saga)/.test(error))
+
 export function checkSagaId(id: string): void {
   checkKeyPart(
     'the id of a saga',
@@ -306,7 +317,8 @@ export function enqueueSaga(saga: string, id: string, position: QueuePosition, n
 
 type Row = { readonly value: Uint8Array }
 
-const PHASES: readonly Phase[] = ['done', 'running', 'stuck', 'undoing', 'undone']
+/** In the order in which a run usually moves through them. */
+export const PHASES: readonly Phase[] = ['running', 'undoing', 'stuck', 'done', 'undone']
 
 export const readRun = (stored: Row, what: string): RunRecord =>
   readRecord<RunRecord>(

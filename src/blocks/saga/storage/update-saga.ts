@@ -10,6 +10,7 @@ import { decodeJob, kindOf } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
+import { putRun } from './run-index.ts'
 import {
   enqueueSaga,
   identityOf,
@@ -94,7 +95,7 @@ async function updateSaga<Value>(
         ...rest,
         dueAt: run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs,
       }
-      operations.push({ kind: 'put', key: runKey, value: utf8(JSON.stringify(next)) })
+      operations.push(...putRun(saga, id, next, run))
       if (run.phase !== next.phase || run.dueAt !== next.dueAt)
         operations.push(
           ...withoutRepeats([...withdraw(runtime, queue, waiting!), ...enqueueSaga(saga, id, next, nowMs)]),
@@ -275,7 +276,4 @@ function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: Run
 }
 
 const beingRemoved = (saga: string, id: string): DureError =>
-  new DureError(
-    'invalid',
-    `the saga ${saga}/${id} is being removed after its retention, so it can no longer be compensated`,
-  )
+  new DureError('invalid', `the saga ${saga}/${id} is being removed, so it can no longer be compensated`)

@@ -1,21 +1,19 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
-import { limits } from '../../../ports/key-value/limits.ts'
 import { type BlockContext, pause, pollTimers } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
-import { decodeJob, encodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
-import { deleteFanOuts } from '../storage/fan-out.ts'
+import { decodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
+import { removeRun } from '../storage/remove-run.ts'
 import {
   endedQueueOf,
   enqueueSaga,
   fitKey,
   identityOf,
-  logRange,
   NEVER,
   type Parent,
   type RunRecord,
@@ -23,19 +21,13 @@ import {
   readRun,
   readStep,
   rowKey,
-  type StepRecord,
   stuckQueueOf,
   usedIdQueueOf,
 } from '../storage/saga-rows.ts'
-import { releaseChild, replayAgain, sendMessage } from '../storage/update-saga.ts'
-import { markUsedId, nextCheck } from '../storage/used-id.ts'
+import { replayAgain, sendMessage } from '../storage/update-saga.ts'
+import { nextCheck } from '../storage/used-id.ts'
 import { SagaTask } from './saga-task.ts'
 
-/**
- * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
- * result, inbox, state and queue row, and for the marker of its id.
- */
-const ROWS_PER_COMMIT = limits.commitOperationsMax - 8
 /**
  * The largest outcome of a child saga that is sent to its parent in a message. The parent reads a larger one from the
  * child's `end` row.
@@ -110,6 +102,8 @@ export class EndedSagas {
     for await (const row of store.range(partRange(queue, 'job'), { pageSize: 100 })) {
       try {
         const job = decodeJob(row)
+        // The row without an id is the sentinel of the index.
+        if (job.id === '') continue
         if (job.dueAt === NEVER) break
         if (job.dueAt > runtime.clock.wallMs()) return job.dueAt - runtime.clock.wallMs()
         await process(job)
@@ -137,7 +131,8 @@ export class EndedSagas {
     const [stored, end] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'end', id)])
     const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
     const owner = run?.owner ?? run?.parent
-    if (run === undefined || owner === undefined || !end!.exists) return this.#remove(ended, run)
+    if (run === undefined || owner === undefined || !end!.exists)
+      return void (await removeRun(this.#context, saga, ended, run))
     const { parent, ...rest } = run
     const nowMs = Math.ceil(runtime.clock.wallMs())
     let next: RunRecord = { ...rest, owner, dueAt: run.endedAt! + this.#keepMs }
@@ -155,7 +150,7 @@ export class EndedSagas {
       // The parent releases its children when it is removed. These checks cover a crash then, and `continueAsNew`.
       const delayMs = Math.min(Math.max(nowMs - run.endedAt!, SCAN_INTERVAL_MS), HOLD_MS_MAX)
       next = { ...next, isHeld: true, dueAt: nowMs + delayMs }
-    } else return this.#remove(ended, run)
+    } else return void (await removeRun(this.#context, saga, ended, run))
     await store.commit({
       comparisons: [
         { key, version },
@@ -185,55 +180,5 @@ export class EndedSagas {
     return (
       isSameRun && parent.generation === generation && readStep(record!, `the step ${step}`).undo === 'asked'
     )
-  }
-
-  /**
-   * Deletes all rows of an ended saga. Its queue row goes last, so that another process can find the saga and finish an
-   * interrupted removal.
-   */
-  async #remove({ id, key, version }: StoredJob, run: RunRecord | undefined): Promise<void> {
-    const { store } = this.#context
-    const steps: Operation[] = []
-    const children: NonNullable<StepRecord['child']>[] = []
-    let mayHaveFanOuts = false
-    for await (const row of store.range(logRange(this.#saga, id))) {
-      steps.push({ kind: 'delete', key: row.key })
-      // Detect `steps.jobs` steps, which have additional rows to delete. Search the raw text instead of parsing it, so
-      // that a malformed row does not stop the removal.
-      mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
-      const child = childOf(row)
-      if (child !== undefined) children.push(child)
-    }
-    let queueRow = { key, version }
-    if (steps.length > ROWS_PER_COMMIT || mayHaveFanOuts) {
-      // The removal takes several commits. Mark the queue row as claimed first, so that the saga cannot be cancelled
-      // and compensated from a partly deleted journal.
-      const by = { session: '', worker: '' }
-      const value = encodeJob({ id, addedAt: 0, begun: 0, by }, utf8(''))
-      const marked = await store.commit({
-        comparisons: [queueRow],
-        operations: [{ kind: 'put', key, value }],
-      })
-      if (!marked.committed) return
-      queueRow = { key, version: marked.version }
-    }
-    if (mayHaveFanOuts && !(await deleteFanOuts(store, this.#saga, id, [queueRow]))) return
-    while (steps.length > ROWS_PER_COMMIT) {
-      await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })
-    }
-    const rows = (['end', 'in', 'run'] as const).map((part) => rowKey(this.#saga, part, id))
-    const operations = [...steps, ...[...rows, key].map((each): Operation => ({ kind: 'delete', key: each }))]
-    if (run !== undefined) operations.push(...(await markUsedId(this.#context, this.#saga, id, run)))
-    if (!(await store.commit({ comparisons: [queueRow], operations })).committed) return
-    for (const child of children) await releaseChild(this.#context, child.saga, child.id)
-  }
-}
-
-function childOf(row: { readonly value: Uint8Array }): StepRecord['child'] {
-  try {
-    return (JSON.parse(text(row.value)) as StepRecord).child
-  } catch {
-    // A malformed row must not stop the removal. Its child is removed at its own next check.
-    return undefined
   }
 }

@@ -26,6 +26,7 @@ import { freeSlotIfIdle } from './free-idle-slot.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { StuckSagas } from './stuck-sagas.ts'
+import { keepIndexComplete } from './verify-index.ts'
 
 /**
  * How many workers in a row may lose their claim on a saga before it is marked as stuck. The saga itself may be what
@@ -67,6 +68,7 @@ export class SagaRunner {
     closed.addEventListener('abort', () => this.#stuck.clearHealth())
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(closed)
+    void keepIndexComplete(context, definition, closed)
   }
 
   /** Begins no further step. Each saga is suspended, for other workers to resume, once its running steps have ended. */

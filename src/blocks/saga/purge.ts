@@ -1,0 +1,219 @@
+import { text } from '../../foundation/bytes.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { checkWriteAccess } from '../core/check-write-access.ts'
+import { readPage } from '../core/rows/read-pages.ts'
+import { forgetKey } from '../queue/activity/record-activity.ts'
+import { callbackRange } from '../queue/job-callback.ts'
+import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
+import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
+import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
+import { deleteRows } from './storage/delete-rows.ts'
+import { callbackPrefix, jobIdPrefix, sourceKey, tokenPrefix } from './storage/fan-out.ts'
+import { type FoundRun, readRuns, scanRuns } from './storage/find-runs.ts'
+import { markRemoving, removeRun } from './storage/remove-run.ts'
+import { lastPartOf } from './storage/run-index.ts'
+import {
+  childId,
+  identityOf,
+  jobOfSaga,
+  logRange,
+  NEVER,
+  readStep,
+  rowKey,
+  type StepRecord,
+  stepOf,
+} from './storage/saga-rows.ts'
+import { deleteStaleEntries } from './worker/verify-index.ts'
+
+export interface PurgedRuns {
+  /** The number of deleted runs, including children. */
+  readonly runs: number
+  /** The number of deleted jobs of `steps.jobs`. */
+  readonly jobs: number
+  /** The runs with the key that stay, and why. */
+  readonly kept: readonly (Pick<SagaSummary, 'id' | 'state'> & { readonly reason: string })[]
+}
+
+/** A run with everything that it has started. */
+interface RunTree extends FoundRun {
+  readonly children: readonly RunTree[]
+  /** Each `token` is that of a fan-out, or the prefix of several. */
+  readonly fanOuts: readonly { readonly queue: string; readonly token: string }[]
+}
+
+interface Purge {
+  readonly context: BlockContext
+  readonly call: CallOptions
+  readonly counts: { runs: number; jobs: number }
+  /** The queues whose statistics may name the key. */
+  readonly queues: Set<string>
+}
+
+/** Scans all runs, so that no deletion depends on the index being complete. */
+export async function purgeSaga(
+  context: BlockContext,
+  saga: string,
+  options: PurgeOptions,
+): Promise<PurgedRuns> {
+  const call = checkPurge(context, 'saga.purge', options)
+  const { key } = options
+  const queues = new Set(await queuesOf(context, saga, call))
+  const purge: Purge = { context, call, queues, counts: { runs: 0, jobs: 0 } }
+  const kept: PurgedRuns['kept'][number][] = []
+  await checkWriteAccess(context, [rowKey(saga, 'run')])
+  for await (const { id, run } of scanRuns(context.store, saga, call)) {
+    if (run.group !== key) continue
+    const found = await readOne(purge, saga, id)
+    if (found?.run.group !== key) continue
+    const tree = (await neededBy(purge, found)) ?? (await readTree(purge, found))
+    const reason = typeof tree === 'string' ? tree : await deleteTree(purge, tree)
+    if (reason !== undefined) kept.push({ id, state: summaryOf(context, found).state, reason })
+  }
+  await deleteStaleEntries(context.store, saga, key)
+  for (const queue of queues) await forgetKey(context, queue, key, call)
+  return { ...purge.counts, kept }
+}
+
+const readOne = async ({ context, call }: Purge, saga: string, id: string): Promise<FoundRun | undefined> =>
+  (await readRuns(context.store, saga, [id], call).next()).value
+
+const queuesOf = async ({ store }: BlockContext, saga: string, call: CallOptions): Promise<string[]> =>
+  (await readPage(store, prefixRange(sourceKey(saga)), call)).map(({ key }) => lastPartOf(key))
+
+const hasEnded = ({ run }: FoundRun): boolean => run.phase === 'done' || run.phase === 'undone'
+
+/** Earlier releases record neither the child of a step, nor the parent of a child that has ended. */
+const mayHaveChild = ({ untilMs, undo, jobs }: StepRecord): boolean =>
+  untilMs === NEVER && undo !== undefined && jobs === undefined
+
+/** Returns why a run must stay, if one of its ancestors has not ended. */
+async function neededBy(purge: Purge, child: FoundRun): Promise<string | undefined> {
+  const parent = hasEnded(child) ? await readParent(purge, child) : undefined
+  if (parent === undefined) return undefined
+  return hasEnded(parent) ? neededBy(purge, parent) : `the saga ${parent.saga}/${parent.id} still needs it`
+}
+
+async function readParent(purge: Purge, { id, run }: FoundRun): Promise<FoundRun | undefined> {
+  const { store } = purge.context
+  const owner = run.owner ?? run.parent
+  if (owner !== undefined) {
+    const parent = await readOne(purge, owner.saga, owner.id)
+    const isSame = parent && (owner.identity ?? identityOf(parent.run)) === identityOf(parent.run)
+    return isSame && parent.run.generation === owner.generation ? parent : undefined
+  }
+  if (run.runId !== undefined) return undefined
+  for (const { index, 0: separator } of id.matchAll(/(#\d+)?\//g)) {
+    const [parentId, step] = [id.slice(0, index), id.slice(index + separator.length)]
+    for await (const saga of step === '' ? [] : sagaNames(store, purge.call)) {
+      const row = await store.get(rowKey(saga, 'log', parentId, step), purge.call)
+      if (row.exists && mayHaveChild(readStep(row, `the step ${step} of ${saga}/${parentId}`)))
+        return readOne(purge, saga, parentId)
+    }
+  }
+  return undefined
+}
+
+/** Finds the children and jobs of a run. If any of them has not ended, returns that as the reason to keep the run. */
+async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string> {
+  const { context, call } = purge
+  const { saga, id, run } = found
+  if (!hasEnded(found)) return `the saga ${saga}/${id} has not ended`
+  const steps = new Map<string, StepRecord>()
+  for await (const row of context.store.range(
+    { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') },
+    call,
+  ))
+    steps.set(stepOf(row.key), readStep(row, `a step of ${saga}/${id}`))
+  // The prefix also finds the jobs of steps that are no longer in the journal.
+  const token = tokenPrefix(run)
+  const fanOuts: RunTree['fanOuts'][number][] = [...steps.values()].flatMap(({ jobs }) =>
+    jobs === undefined || (token !== '' && jobs.token.startsWith(token)) ? [] : [jobs],
+  )
+  if (token !== '') for (const queue of await queuesOf(context, saga, call)) fanOuts.push({ queue, token })
+  for (const { queue, token } of fanOuts) {
+    const open = await findOpenJob({ context, queue }, jobIdPrefix(token), call)
+    if (open !== undefined) return `the job ${queue}/${open} has not ended`
+  }
+  const children: RunTree[] = []
+  for (const child of await readChildren(purge, found, steps)) {
+    const tree = await readTree(purge, child)
+    if (typeof tree === 'string') return tree
+    children.push(tree)
+  }
+  const written = [
+    ...children.map((child) => rowKey(child.saga, 'run')),
+    ...fanOuts.map(({ queue }) => queueKey(queue, 'dead')),
+  ]
+  if (written.length > 0)
+    await checkWriteAccess(context, [...new Map(written.map((key) => [text(key), key])).values()])
+  return { ...found, children, fanOuts }
+}
+
+async function readChildren(
+  { context: { store }, call }: Purge,
+  { saga, id, run }: FoundRun,
+  steps: ReadonlyMap<string, StepRecord>,
+): Promise<FoundRun[]> {
+  const calls = [...steps].filter(([, step]) => step.child !== undefined || mayHaveChild(step))
+  const ids = calls.map(
+    ([step, { child }]) => child?.id ?? childId({ saga, id, step, generation: run.generation }),
+  )
+  const names = new Set([...(run.childSagas ?? []), ...calls.flatMap(([, { child }]) => child?.saga ?? [])])
+  if (calls.some(([, { child }]) => child === undefined))
+    for await (const name of sagaNames(store, call)) names.add(name)
+  const children = new Map<string, FoundRun>()
+  for (const name of names) {
+    // The prefixes also find the children of steps that are no longer in the journal.
+    const scans = ['/', '#'].map((next) =>
+      scanRuns(store, name, { ...call, range: prefixRange(rowKey(name, 'run', id + next)) }),
+    )
+    for (const candidates of [readRuns(store, name, ids, call), ...scans]) {
+      for await (const child of candidates) {
+        const owner = child.run.owner ?? child.run.parent
+        const isOurs =
+          owner === undefined
+            ? child.run.runId === undefined && ids.includes(child.id)
+            : owner.saga === saga &&
+              owner.id === id &&
+              (owner.identity ?? identityOf(run)) === identityOf(run)
+        if (isOurs) children.set(`${name}/${child.id}`, child)
+      }
+    }
+  }
+  return [...children.values()]
+}
+
+/** Deletes the run last, so that a repeated purge finds the rest. Returns the reason if it has to stop. */
+async function deleteTree(
+  purge: Purge,
+  { saga, id, run, version, children, fanOuts }: RunTree,
+): Promise<string | undefined> {
+  const { context, call, counts } = purge
+  const { store } = context
+  const changed = `the saga ${saga}/${id} changed during the purge: purge again`
+  const ended = jobOfSaga(saga, id, run, 0)
+  const row = await markRemoving(
+    store,
+    id,
+    jobKey(ended.queue, ended.job),
+    { key: rowKey(saga, 'run', id), version },
+    call,
+  )
+  if (row === undefined) return changed
+  for (const child of children) {
+    const reason = await deleteTree(purge, child)
+    if (reason !== undefined) return reason
+  }
+  for (const { queue, token } of fanOuts) {
+    const { jobs, busy } = await deleteEndedJobs({ context, queue }, { idPrefix: jobIdPrefix(token) }, call)
+    counts.jobs += jobs
+    purge.queues.add(queue)
+    if (busy.length > 0) return `the job ${queue}/${busy[0]} has not ended`
+    await deleteRows(store, callbackRange(queue, `${callbackPrefix(saga)}${id}\0${token}`), [])
+  }
+  if (!(await removeRun(context, saga, { id, ...row }, run))) return changed
+  counts.runs++
+  return undefined
+}

@@ -1,0 +1,190 @@
+import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { errorDetails } from '../../../foundation/error-details.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type {
+  KeyRange,
+  KeyValueStore,
+  ReadOptions,
+  StoredRow,
+} from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
+import { listNames } from '../../core/rows/list-names.ts'
+import { readPage, readPages } from '../../core/rows/read-pages.ts'
+import { jobKey, partRange } from '../../queue/job-rows.ts'
+import { groupJobKey, groupKey, hashOf, Section } from '../../queue/keys/group-rows.ts'
+import {
+  entryKey,
+  hasFailed,
+  idAt,
+  isComplete,
+  isUnlisted,
+  lastPartOf,
+  positionOf,
+  type RunList,
+  sentinelKey,
+} from './run-index.ts'
+import { NEVER, PHASES, queueOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+
+const SCAN_ROWS = 500
+const RUNS_PER_READ = 100
+/** Up to this many index entries are sorted by id. With more matches, a scan finds a page sooner. */
+const SORTED_MAX = 5_000
+const SAMPLE_ROWS = 8
+
+export interface FoundRun {
+  readonly saga: string
+  readonly id: string
+  readonly run: RunRecord
+  readonly version: Version
+}
+
+interface RunQuery {
+  readonly saga: string
+  readonly lists: readonly RunList[]
+  readonly key?: string | undefined
+  /** An id for `runsById`, and a position for `newestRuns`. */
+  readonly after?: string | undefined
+  /** How many runs the caller expects to need. */
+  readonly limit: number
+  readonly call: ReadOptions
+}
+
+/** Yields the runs that may match, sorted by id. */
+export async function* runsById(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
+  const { saga, lists, key, after = '', limit, call } = query
+  const isFiltered = key !== undefined || lists.length < PHASES.length
+  if (isFiltered && (await canUseIndex(context, query))) {
+    const positions = await readIndex(context.store, { ...query, after: undefined, limit: SORTED_MAX })
+    const ids = sorted([after, ...positions.map(idAt)])
+    if (positions.length < SORTED_MAX)
+      return yield* readRuns(context.store, saga, ids.slice(ids.indexOf(after) + 1), call)
+  }
+  const range = { ...prefixRange(rowKey(saga, 'run')), from: rowKey(saga, 'run', after, '') }
+  yield* scanRuns(context.store, saga, {
+    ...call,
+    range,
+    limit: isFiltered ? SCAN_ROWS : Math.min(limit, SCAN_ROWS),
+  })
+}
+
+/** Yields the runs in the lists, newest first. */
+export async function* newestRuns(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
+  const { store } = context
+  const usesIndex = await canUseIndex(context, query)
+  for (let { after, limit } = query; ; limit *= 2) {
+    limit = Math.min(limit, RUNS_PER_READ)
+    const page = new Set(await (usesIndex ? readIndex : scanPositions)(store, { ...query, after, limit }))
+    for await (const found of readRuns(store, query.saga, [...new Set([...page].map(idAt))], query.call))
+      if (page.has(positionIn(query, found) ?? '')) yield found
+    if (!usesIndex || page.size < limit) return
+    after = [...page].at(-1)
+  }
+}
+
+function positionIn({ lists, key }: RunQuery, { id, run }: FoundRun): string | undefined {
+  if (key !== undefined && run.group !== key) return undefined
+  if (lists.includes(run.phase)) return positionOf(run.startedAt, id)
+  return lists.includes('failed') && hasFailed(run) ? positionOf(run.endedAt!, id) : undefined
+}
+
+async function readIndex(
+  store: KeyValueStore,
+  { saga, lists, key, after, limit, call }: RunQuery,
+): Promise<string[]> {
+  const rows: StoredRow[] = []
+  // The lists are read in the order in which a run moves through them, so that it is not missed while it moves.
+  for (const list of lists) {
+    const { from, to } = prefixRange(entryKey(saga, key, list))
+    const range = { from, to: after === undefined ? to : entryKey(saga, key, list, after) }
+    rows.push(...(await readPage(store, range, { ...call, limit, reverse: true })))
+  }
+  return sorted(rows.map((row) => lastPartOf(row.key)))
+    .reverse()
+    .slice(0, limit)
+}
+
+async function scanPositions(store: KeyValueStore, query: RunQuery): Promise<string[]> {
+  const positions: string[] = []
+  for await (const found of scanRuns(store, query.saga, query.call)) {
+    const position = positionIn(query, found)
+    if (
+      position !== undefined &&
+      (query.after === undefined || compareBytes(utf8(position), utf8(query.after)) < 0)
+    )
+      positions.push(position)
+  }
+  return sorted(positions).reverse()
+}
+
+/** Sorts distinct strings in the order of the store's keys. */
+const sorted = (parts: readonly string[]): string[] =>
+  [...new Set(parts)]
+    .map((part) => Buffer.from(part))
+    .sort(compareBytes)
+    .map(String)
+
+/**
+ * An earlier release without a worker leaves the sentinel alone, but each run that it starts or resumes is due. The
+ * worker that claims the run deletes the sentinel. Until then, a sample of the latest due runs reveals it.
+ */
+async function canUseIndex(
+  { store, runtime }: BlockContext,
+  { saga, lists, key, call }: RunQuery,
+): Promise<boolean> {
+  const lastIn = async (range: KeyRange): Promise<string[]> =>
+    (await readPage(store, range, { ...call, limit: SAMPLE_ROWS, reverse: true })).map((row) =>
+      lastPartOf(row.key),
+    )
+  const due = { id: '', priority: 0, dueAt: runtime.clock.wallMs() + 1 }
+  const hasOpenRuns = lists.includes('running') || lists.includes('undoing')
+  for await (const version of hasOpenRuns ? listNames(store, `+queue\0+${saga}:`, call) : []) {
+    if (!/^\d+$/.test(version)) break
+    const queue = queueOf(saga, Number(version))
+    const ids = await lastIn({ ...partRange(queue, 'job'), to: jobKey(queue, due) })
+    for (const hash of key === undefined ? await lastIn(partRange(queue, 'new')) : [hashOf(key)]) {
+      const from = groupKey(queue, hash, Section.waiting)
+      ids.push(...(await lastIn({ from, to: groupJobKey(queue, hash, Section.waiting, due) })))
+    }
+    ids.push(...(await lastIn(partRange(queue, 'run'))))
+    for await (const found of readRuns(store, saga, ids, call))
+      if (await isUnlisted(store, found, call)) return false
+  }
+  return isComplete((await store.get(sentinelKey(saga), call)).value)
+}
+
+export async function* scanRuns(
+  store: KeyValueStore,
+  saga: string,
+  options: ReadOptions & { readonly range?: KeyRange; readonly limit?: number },
+): AsyncGenerator<FoundRun> {
+  const { range = prefixRange(rowKey(saga, 'run')), ...call } = options
+  for await (const page of readPages(store, range, { limit: SCAN_ROWS, ...call }))
+    for (const row of page) yield foundRun(saga, lastPartOf(row.key), row)
+}
+
+/** Yields those of the runs that exist. */
+export async function* readRuns(
+  store: KeyValueStore,
+  saga: string,
+  ids: readonly string[],
+  call: ReadOptions,
+): AsyncGenerator<FoundRun> {
+  for (let from = 0; from < ids.length; from += RUNS_PER_READ) {
+    const keys = ids.slice(from, from + RUNS_PER_READ).map((id) => rowKey(saga, 'run', id))
+    for (const [at, row] of (await getMany(store, keys, call)).entries())
+      if (row.exists) yield foundRun(saga, ids[from + at]!, row)
+  }
+}
+
+/** Decodes a run. One whose row is malformed appears as stuck. */
+export function foundRun(saga: string, id: string, { value, version }: Omit<StoredRow, 'key'>): FoundRun {
+  try {
+    return { saga, id, version, run: readRun({ value }, `the saga ${saga}/${id}`) }
+  } catch (error) {
+    const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
+    return { saga, id, version, run: { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck } }
+  }
+}

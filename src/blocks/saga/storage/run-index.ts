@@ -1,0 +1,76 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { KeyValueStore, Operation, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import { withoutRepeats } from '../../core/rows/commit-size.ts'
+import { encodeJob, jobKey } from '../../queue/job-rows.ts'
+import { hashOf } from '../../queue/keys/group-rows.ts'
+import { endedQueueOf, isCancelled, PHASES, type Phase, type RunRecord, rowKey } from './saga-rows.ts'
+
+/** The index lists the runs of each phase by start time, and the `failed` ones also by end time. */
+export type RunList = Phase | 'failed'
+
+const TIME_DIGITS = 12
+
+/** The position of a run in a list, which is the end of its entry's key. */
+export const positionOf = (atMs: number, id: string): string =>
+  `${Math.ceil(atMs).toString(16).padStart(TIME_DIGITS, '0')}:${id}`
+
+export const isPosition = (cursor: string): boolean => /^[\da-f]{12}:./s.test(cursor)
+export const idAt = (position: string): string => position.slice(TIME_DIGITS + 1)
+export const lastPartOf = (key: Uint8Array): string => text(key).split('\0').at(-1)!
+
+/** An entry in a list of all runs, or of the runs with the key `group`. */
+export const entryKey = (saga: string, group: string | undefined, list: RunList, position = ''): Uint8Array =>
+  rowKey(saga, 'list', group === undefined ? '' : hashOf(group), `${list}\0${position}`)
+
+export const hasFailed = (run: RunRecord): boolean => run.phase === 'undone' && !isCancelled(run)
+
+export function entriesOf(saga: string, id: string, run: RunRecord): Uint8Array[] {
+  const { group, phase, startedAt, endedAt = startedAt } = run
+  const keys = [entryKey(saga, undefined, phase, positionOf(startedAt, id))]
+  if (group !== undefined) keys.push(entryKey(saga, group, phase, positionOf(startedAt, id)))
+  if (hasFailed(run)) keys.push(entryKey(saga, undefined, 'failed', positionOf(endedAt, id)))
+  return keys
+}
+
+export const putEntry = (key: Uint8Array): Operation => ({ kind: 'put', key, value: new Uint8Array() })
+
+/** If an earlier release has changed the run's phase, its entries may be in any list. */
+export const deleteEntries = (saga: string, id: string, run: RunRecord): Operation[] =>
+  (run.indexedPhase === run.phase ? [run.phase] : PHASES)
+    .flatMap((phase) => entriesOf(saga, id, { ...run, phase }))
+    .map((key) => ({ kind: 'delete', key }))
+
+export const asIndexed = (run: RunRecord): RunRecord => ({ ...run, indexedPhase: run.phase })
+
+/** Returns the write of a run's state, followed by the changes to the index. */
+export function putRun(saga: string, id: string, run: RunRecord, previous?: RunRecord): Operation[] {
+  const value = utf8(JSON.stringify(asIndexed(run)))
+  const put: Operation = { kind: 'put', key: rowKey(saga, 'run', id), value }
+  if (previous?.phase === run.phase && previous.indexedPhase === run.phase) return [put]
+  const removed = previous === undefined ? [] : deleteEntries(saga, id, previous)
+  return withoutRepeats([put, ...removed, ...entriesOf(saga, id, run).map(putEntry)])
+}
+
+/** Whether an earlier release has started the run, or changed its phase, since the index was verified. */
+export async function isUnlisted(
+  store: KeyValueStore,
+  { saga, id, run }: { readonly saga: string; readonly id: string; readonly run: RunRecord },
+  options?: ReadOptions,
+): Promise<boolean> {
+  if (run.indexedPhase === run.phase) return false
+  return (await getMany(store, entriesOf(saga, id, run), options)).some(({ exists }) => !exists)
+}
+
+/**
+ * The row that says whether the index is complete. To a worker of an earlier release, which does not maintain the index,
+ * it is an ended saga that is due for removal. So such a worker deletes it.
+ */
+export const sentinelKey = (saga: string): Uint8Array =>
+  jobKey(endedQueueOf(saga), { id: '', priority: 0, dueAt: 0 })
+
+export const sentinelValue = (state: 'pending' | 'complete'): Uint8Array =>
+  encodeJob({ id: '', addedAt: 0, begun: 0 }, utf8(state))
+
+export const isComplete = (sentinel: Uint8Array | undefined): boolean =>
+  sentinel !== undefined && text(sentinel).endsWith('complete')

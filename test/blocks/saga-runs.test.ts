@@ -1,0 +1,81 @@
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
+import type { Dure } from '../../src/entries/index.ts'
+import { type TestDure, testDure } from '../../src/entries/testing.ts'
+import { documentPipeline, idsOf, rowsWith, sagaRunsSuite } from './saga-runs-suite.ts'
+
+const open = (): Promise<TestDure> => testDure({ logger: recordingLogger() })
+
+describe('on testDure', () => {
+  let dure: TestDure
+  beforeAll(async () => {
+    dure = await open()
+  })
+  afterAll(() => dure.close())
+  sagaRunsSuite(() => [dure, dure])
+})
+
+async function countRowsRead({ store }: Dure, read: () => Promise<unknown>): Promise<number> {
+  let rows = 0
+  const range = store.range.bind(store)
+  using _range = vi.spyOn(store, 'range').mockImplementation(async function* (...call) {
+    for await (const row of range(...call)) {
+      rows++
+      yield row
+    }
+  })
+  using getMany = vi.spyOn(store, 'getMany')
+  await read()
+  return rows + getMany.mock.calls.flatMap(([keys]) => keys).length
+}
+
+test('a page reads as many rows from 600 runs as from 120, once a worker has verified the index', async () => {
+  await using dure = await open()
+  const saga = dure.saga('many', () => {})
+  await using _worker = await saga.work()
+  const costs: number[] = []
+  let count = 0
+  for (const size of [120, 600]) {
+    // These transactions have no room for index entries.
+    for (; count < size; count += 40)
+      await dure.transact((tx) => {
+        for (let n = count; n < count + 40; n++)
+          tx.start(saga, null, { id: `${1000 + n}`, key: n < 3 ? 'rare' : 'common' })
+      })
+    expect(await idsOf(saga, { newestFirst: true })).toHaveLength(size)
+    for (let check = 0; check < 3; check++) await dure.advance(30_000)
+    expect(await idsOf(saga, { newestFirst: true })).toHaveLength(size)
+    const cost = await countRowsRead(dure, async () => {
+      expect(await idsOf(saga, { newestFirst: true, limit: 1 })).toEqual([`${999 + size}`])
+      expect(await idsOf(saga, { newestFirst: true, key: 'common', state: 'done', limit: 10 })).toHaveLength(
+        10,
+      )
+      expect(await idsOf(saga, { key: 'rare' })).toEqual(['1000', '1001', '1002'])
+      expect(await idsOf(saga, { state: 'stuck' })).toEqual([])
+    })
+    costs.push(cost)
+  }
+  expect(costs[0]).toBeGreaterThan(14)
+  expect(costs[0]).toBeLessThan(50)
+  expect(costs[1]).toBe(costs[0])
+})
+
+test('a purge that is interrupted at any commit can be repeated', async () => {
+  await using dure = await open()
+  await using app = await documentPipeline(dure)
+  const key = 'SECRET'
+  const commit = dure.store.commit.bind(dure.store)
+  for (let allowed = 0; ; allowed++) {
+    await (await app.parent.start({ text: key, end: 'again' }, { id: key, key })).result()
+    await dure.advance(1)
+    let left = allowed
+    const spy = vi
+      .spyOn(dure.store, 'commit')
+      .mockImplementation((...call) => (left-- > 0 ? commit(...call) : Promise.reject(new Error('crashed'))))
+    const [first] = await Promise.allSettled([app.parent.purge({ key })])
+    spy.mockRestore()
+    expect((await app.parent.purge({ key })).kept).toEqual([])
+    expect(await rowsWith(dure, key)).toEqual([])
+    if (first.status === 'fulfilled') return expect(allowed).toBeGreaterThan(10)
+  }
+})
