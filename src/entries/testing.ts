@@ -13,6 +13,7 @@ export {
   type CrashTest,
   type CrashTestResult,
   crashTest,
+  type SqlCrashTest,
 } from '../proof/application/crash-test.ts'
 export type { CrashFault } from '../proof/application/faults.ts'
 export type { AppProcess } from '../proof/application/scenario-run.ts'

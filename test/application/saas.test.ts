@@ -1,146 +1,188 @@
-/**
- * `crashTest` on the features of the example `saas` that run without SQL: mails, webhooks, digests (with a fixed count of
- * documents), payments, and the onboarding that is never verified. `test/examples/saas.test.ts` runs the whole example on PostgreSQL.
- */
+/** `crashTest` on the server and the worker of the example `saas`. `test/examples/saas.test.ts` runs them on PostgreSQL. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Hono } from 'hono'
+import { drizzle } from 'drizzle-orm/node-postgres'
 import { rolldown } from 'rolldown'
 import { afterEach, expect, test, vi } from 'vitest'
-import { type AppProcess, type CrashTest, crashTest, type TestDure } from '../../src/entries/testing.ts'
+import { crashTest, type TestDure } from '../../src/entries/testing.ts'
+import { newPGlite } from './pglite.ts'
 
-type Features = typeof import('../../examples/saas/features/digests.ts') &
-  typeof import('../../examples/saas/features/mails.ts') &
-  typeof import('../../examples/saas/features/onboarding.ts') &
-  typeof import('../../examples/saas/features/payments.ts') &
-  typeof import('../../examples/saas/features/webhooks.ts')
+vi.setConfig({ testTimeout: 300_000 })
 
 const DAY = 86_400_000
-const tenant = { id: 't-1', email: 'alice@example.com' }
+const EXAMPLE = join(import.meta.dirname, '../../examples/saas')
+const uuid = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`
+const TENANT = `insert into tenants values ('${uuid(0)}', 'alice@example.com', 'http://hooks/hook', '${uuid(0)}', '${uuid(0)}', true)`
+const documents = (count: number): string =>
+  `${TENANT}; insert into documents select '${uuid(0)}', n, '' from generate_series(1, ${count}) as n`
 
-/** The example has one module-level `dure`. Each simulated process evaluates a bundle of the features with its own. */
-async function compile(): Promise<(dure: TestDure) => Features> {
-  const paths = ['digests', 'mails', 'onboarding', 'payments', 'webhooks'].map((name) =>
-    join(import.meta.dirname, `../../examples/saas/features/${name}.ts`),
-  )
-  const entry = paths.map((path) => `export * from ${JSON.stringify(path)}`).join('\n')
-  await using bundle = await rolldown({
-    input: 'features',
-    external: (id) => /^(hono|zod|drizzle-orm)|connections\.ts$|schema\.ts$|src\/entries/.test(id),
-    plugins: [
-      {
-        name: 'entry',
-        resolveId: (id) => (id === 'features' ? id : null),
-        load: (id) => (id === 'features' ? entry : null),
-      },
-    ],
-  })
-  const [{ code }] = (await bundle.generate({ format: 'cjs' })).output
-  const evaluate = new Function('require', 'exports', code)
-  const modules = Object.entries({
-    'entries/hono.ts': await import('../../src/entries/hono.ts'),
-    'schema.ts': await import('../../examples/saas/schema.ts'),
-    'drizzle-orm': await import('drizzle-orm'),
-    hono: await import('hono'),
-    zod: await import('zod'),
-  })
-  return (dure) => {
-    const connections = { dure, db: { $count: async () => 3 }, env: { PROVIDERS_URL: 'http://providers' } }
-    const features = {}
-    evaluate((id: string) => modules.find(([name]) => id.endsWith(name))?.[1] ?? connections, features)
-    return features as Features
+/** The providers and the customer. */
+class World {
+  /** The requests that had an effect: a repeat of an idempotency key or a webhook id has none. */
+  readonly #effects = new Map<unknown, { path: string; body: Record<string, unknown> }>()
+  uuids = 0
+  /** The handler of the newest server process. */
+  serve!: (request: Request) => Promise<Response>
+
+  constructor() {
+    vi.stubGlobal('fetch', async (url: string | URL, { headers, signal, body }: RequestInit) => {
+      signal?.throwIfAborted()
+      const key = new Headers(headers).get('idempotency-key') ?? new Headers(headers).get('webhook-id')
+      const path = new URL(url).pathname
+      this.#effects.set(key === null ? Symbol() : path + key, { path, body: JSON.parse(body as string) })
+      return Response.json({})
+    })
   }
-}
-const load = await compile()
 
-interface World {
-  /** The paths of the requests that had an effect: a repeat of an idempotency key or a webhook id has none. */
-  readonly effects: string[]
-  /** The routes of the newest process. */
-  routes?: Hono
-}
+  sent(path: string, field: string): unknown[] {
+    return [...this.#effects.values()].filter((each) => each.path === path).map(({ body }) => body[field])
+  }
 
-function setup(): World {
-  const [effects, keys] = [[] as string[], new Set<string>()]
-  vi.stubGlobal('fetch', async (url: string | URL, { headers, signal }: RequestInit) => {
-    signal?.throwIfAborted()
-    const key = new Headers(headers).get('idempotency-key') ?? new Headers(headers).get('webhook-id')
-    if (key === null || !keys.has(key)) effects.push(new URL(url).pathname)
-    if (key !== null) keys.add(key)
-    return Response.json({})
-  })
-  return { effects }
+  /** Repeats a request until it gets one of these statuses, as a client does after an error or a timeout. */
+  async call(dure: TestDure, route: string, body?: object, statuses = [200, 201, 202]): Promise<string> {
+    const [method, path] = route.split(' ') as [string, string]
+    const headers = { authorization: `Bearer ${uuid(0)}`, 'idempotency-key': 'k' }
+    let last: { status: number; text: string } | undefined
+    for (let attempt = 0; attempt < 5; attempt++) {
+      const request = new Request(`http://api${path}`, {
+        method,
+        headers,
+        ...(body && { body: JSON.stringify(body) }),
+      })
+      const response = this.serve(request).then(async (own) => ({
+        status: own.status,
+        text: await own.text(),
+      }))
+      const timeout = dure.sleep(120_000).then(() => undefined)
+      last = await Promise.race([response, timeout])
+      if (last !== undefined && statuses.includes(last.status)) return last.text
+      await timeout
+    }
+    throw new Error(`${route} responded with ${JSON.stringify(last)}`)
+  }
 }
 afterEach(() => vi.unstubAllGlobals())
 
-const expectEffects = (
-  expected: readonly string[],
-  app: AppProcess<World>,
-  run: CrashTest<World, unknown>['run'],
+/** The example has one module-level `dure`. Each simulated process evaluates a bundle of its program with its own. */
+async function compile(program: string): Promise<(dure: TestDure, world: World) => unknown> {
+  await using bundle = await rolldown({
+    input: join(EXAMPLE, program),
+    external: (id) => /^(@?hono|zod|drizzle-orm|node:)|connections\.ts$|schema\.ts$|src\/entries/.test(id),
+    plugins: [
+      { name: 'no top-level await', transform: (code) => code.replace(/^await /m, 'export const ready = ') },
+    ],
+  })
+  const [{ code, imports }] = (await bundle.generate({ format: 'cjs' })).output
+  const evaluate = new Function('require', 'exports', `${code}; return exports.ready`)
+  const modules = new Map<string, unknown>()
+  for (const id of imports.filter((each) => !/connections|node-server|node:crypto/.test(each)))
+    modules.set(id, await import(id.endsWith('.ts') ? `../../examples/saas/${id}` : id))
+  return (dure, world) => {
+    const fakes = {
+      dure,
+      db: drizzle(dure.sql),
+      env: { PROVIDERS_URL: 'http://providers' },
+      logger: { info() {}, error() {} },
+      onShutdown() {},
+      serve: ({ fetch }: { fetch: World['serve'] }) => (world.serve = fetch),
+      randomUUID: () => uuid(++world.uuids),
+    }
+    return evaluate((id: string) => modules.get(id) ?? fakes, {})
+  }
+}
+const app = { server: await compile('server.ts'), worker: await compile('worker.ts') }
+
+const scenario = <Result>(
+  rows: string,
+  run: (dure: TestDure, world: World) => Promise<Result>,
+  check: (dure: TestDure, world: World, result: Result) => unknown,
 ) =>
   crashTest({
+    sql: newPGlite,
     realWaitMs: 60_000,
-    setup,
+    setup: async (sql) => {
+      await sql.query(readFileSync(join(EXAMPLE, 'schema.sql'), 'utf8') + rows)
+      return new World()
+    },
     app,
     run,
-    // Deleting a bucket twice is harmless.
-    check: (_dure, { effects }) =>
-      expect(effects.filter((path, at) => path !== '/buckets/delete' || path !== effects[at - 1])).toEqual(
-        expected,
-      ),
+    check,
   })
 
-const routesOf = (routes: object): Hono =>
-  new Hono()
-    .use((context, next) => {
-      context.set('tenant' as never, tenant as never)
-      return next()
-    })
-    .route('/', routes as Hono)
-    .onError((error) => new Response(error.message, { status: 503 }))
+test.each(['verify', 'reject', 'ignore'])('a customer signs up, and chooses to %s the mail', (choice) =>
+  scenario(
+    '',
+    async (dure, world) => {
+      await world.call(
+        dure,
+        'POST /signup',
+        { email: 'bob@example.com', webhookUrl: 'http://hooks' },
+        [201, 409],
+      )
+      await dure.advance(300_000)
+      if (choice === 'ignore') return dure.advance(8 * DAY)
+      const token = String(world.sent('/mails', 'text')[0]).split(' ').at(-1)
+      await world.call(dure, `POST /signup/${token}/${choice}`, {}, [202, 404])
+    },
+    async (dure, world) => {
+      const isVerified = choice === 'verify'
+      const { rows } = await dure.sql.query('table tenants')
+      expect(rows).toMatchObject([{ is_verified: isVerified }])
+      expect(world.sent('/mails', 'subject')).toEqual(
+        isVerified ? ['Welcome', 'Your workspace is ready'] : ['Welcome'],
+      )
+      expect(world.sent('/buckets/create', 'tenantId')).toEqual([rows[0].id])
+      // Deleting a bucket twice is harmless.
+      expect(world.sent('/buckets/delete', 'tenantId').length === 0).toBe(isVerified)
+    },
+  ),
+)
 
-test('the webhooks of a tenant arrive in order', () =>
-  expectEffects(
-    ['/1', '/2'],
-    (dure) => load(dure).workOnWebhooks(),
-    (dure) =>
-      load(dure).webhooks.addMany(
-        [1, 2].map((n) => ({ tenantId: 't-1', url: `http://hooks/${n}`, event: {} })),
-      ),
+test('each saved version has its webhook, in order, and the last is indexed', () =>
+  scenario(
+    TENANT,
+    async (dure, world) => {
+      await world.call(dure, 'PUT /api/documents/a', { body: 'first' })
+      await dure.advance(2_000)
+      await world.call(dure, 'PUT /api/documents/a', { body: 'second' })
+    },
+    async (dure, world) => {
+      const { version, body } = JSON.parse(await world.call(dure, 'GET /api/documents/a'))
+      expect(body).toBe('second')
+      expect(world.sent('/hook', 'version')).toEqual(Array.from({ length: version }, (_, at) => at + 1))
+      expect(world.sent('/search', 'version').at(-1)).toBe(version)
+    },
   ))
 
-test('a daily digest is mailed once', () =>
-  expectEffects(
-    ['/mails'],
-    (dure) => {
-      const features = load(dure)
-      return Promise.all([features.workOnDigests(), features.workOnMails()])
+test('an export uploads every page, and can then no longer be cancelled', () =>
+  scenario(
+    documents(101),
+    async (dure, world) => JSON.parse(await world.call(dure, 'POST /api/exports')).id,
+    async (dure, world, id) => {
+      expect(await world.call(dure, `GET /api/exports/${id}`)).toContain('"result":{"documents":101}')
+      expect(new Set(world.sent('/uploads', 'offset'))).toEqual(new Set([0, 100]))
+      expect(await world.call(dure, `DELETE /api/exports/${id}`)).toBe('{"isCancelled":false}')
     },
-    async (dure) => {
-      await routesOf(load(dure).digestRoutes).request('/', { method: 'PUT', body: '{"timeZone":"UTC"}' })
+  ))
+
+test('a daily digest is mailed once, until it is deleted', () =>
+  scenario(
+    documents(3),
+    async (dure, world) => {
+      await world.call(dure, 'PUT /api/digest', { timeZone: 'UTC' })
+      await dure.advance(DAY)
+      await world.call(dure, 'DELETE /api/digest')
       await dure.advance(DAY)
     },
-  ))
-
-test('the bucket of a tenant that is never verified is deleted after a week', () =>
-  expectEffects(
-    ['/buckets/create', '/buckets/delete'],
-    (dure) => load(dure).onboarding.work(),
-    async (dure) => {
-      await load(dure).onboarding.start({ tenantId: tenant.id, email: tenant.email }, { id: tenant.id })
-      await dure.advance(8 * DAY)
+    async (dure, world) => {
+      await world.call(dure, 'POST /api/digest/send', {}, [404])
+      expect(world.sent('/mails', 'text')).toEqual(['Documents: 3'])
     },
   ))
 
 test('a payment that the client retries is charged once', () =>
-  expectEffects(
-    ['/charges'],
-    (dure, world) => (world.routes = routesOf(load(dure).paymentRoutes)),
-    async (dure, world) => {
-      const request = { method: 'POST', headers: { 'idempotency-key': 'p-1' }, body: '{"cents":500}' }
-      const statuses: number[] = []
-      while (!statuses.includes(201)) {
-        void Promise.resolve(world.routes!.request('/', request)).then(({ status }) => statuses.push(status))
-        await dure.advance(60_000)
-      }
-    },
+  scenario(
+    TENANT,
+    (dure, world) => world.call(dure, 'POST /api/payments', { cents: 500 }),
+    (_dure, world) => expect(world.sent('/charges', 'cents')).toEqual([500]),
   ))

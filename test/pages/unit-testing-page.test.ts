@@ -32,6 +32,13 @@ describe.concurrent('unit tests under node:test', () => {
     expect(output).toContain('native: []')
   })
 
+  test('the SQL example passes, and fails without its confirmation', { timeout: 120_000 }, async () => {
+    const code = inGuide('ts')
+    const broken = code.replace(/^import .*|.*tx\.confirm.*/gm, '')
+    const output = await failureOf('sql.mjs', `${code}\nconsole.log('first passed')\n${broken}`)
+    expect(output).toMatch(/^first passed.*crash after the commit that inserts into invoices/s)
+  })
+
   test('the crash test of the README fails as shown', async () => {
     const at = readme.findIndex(({ code }) => code.includes('crashTest'))
     expect(await failureOf('crash.mjs', readme[at]!.code)).toContain(unindented(readme[at + 1]!.code))

@@ -75,6 +75,7 @@ const programSuites: readonly Suite[] = [
       'test/application/examples.test.ts',
       'test/application/saas.test.ts',
       'test/application/shared-suites.test.ts',
+      'test/application/sql.test.ts',
       'test/conformance/remote-engine.test.ts',
       'test/http/authorization.test.ts',
       'test/http/properties.test.ts',

@@ -245,7 +245,12 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   '@platformatic/kafka': ['src/engines/kafka'],
   mysql2: ['src/sql/dialects/mariadb'],
   'pg-connection-string': ['src/drivers/postgres'],
-  pg: ['src/drivers/postgres', 'src/engines/postgres', 'src/sql/dialects/postgres'],
+  pg: [
+    'src/drivers/postgres',
+    'src/engines/postgres',
+    'src/proof/application/sql',
+    'src/sql/dialects/postgres',
+  ],
 }
 
 /** The package's entries; the only files that may pass on what others declare. */

@@ -6,7 +6,7 @@ import {
   isUserError,
 } from '../../drivers/postgres/server-errors.ts'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
-import { messageOf } from '../../foundation/error-details.ts'
+import { codeOf, messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
@@ -24,6 +24,12 @@ import { type EngineLog, type Warn, warnTo } from './warnings.ts'
 const PREPARE_MS = 30_000
 const NO_SUCH_SCHEMA = '3F000'
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
+
+const isOtherStore = (cause: unknown): boolean => [OTHER_STORE, NO_SUCH_SCHEMA].includes(codeOf(cause))
+
+/** A TypeError comes from a `query` method that takes other arguments than that of `pg`. */
+export const errorCodeInTransaction = (cause: unknown): 'invalid' | 'unavailable' =>
+  isOtherStore(cause) || isUserError(cause) || cause instanceof TypeError ? 'invalid' : 'unavailable'
 
 interface Query {
   /**
@@ -136,13 +142,9 @@ export class Connections {
     const { error: cause } = ended
     if (cause instanceof DureError && cause.code === 'invalid') throw cause
     const message = messageOf(cause)
-    const sqlState = (cause as { readonly code?: unknown } | undefined)?.code
-    const isOtherStore = sqlState === OTHER_STORE || sqlState === NO_SUCH_SCHEMA
     // The id also changes if the store was restored in place.
-    if (isOtherStore) this.#prepared = undefined
-    // A TypeError comes from a `query` method that takes other arguments than that of `pg`.
-    const code = isOtherStore || isUserError(cause) || cause instanceof TypeError ? 'invalid' : 'unavailable'
-    throw call.error(code, `PostgreSQL, in your transaction: ${message}`, { cause })
+    if (isOtherStore(cause)) this.#prepared = undefined
+    throw call.error(errorCodeInTransaction(cause), `PostgreSQL, in your transaction: ${message}`, { cause })
   }
 
   async #attempt<Value>(call: Call, hasEffect: boolean, attempt: () => Promise<Value>): Promise<Value> {

@@ -19,7 +19,6 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { SingleWrites } from '../../ports/key-value/single-write.ts'
 import type {
   SqlBlocking,
@@ -58,7 +57,7 @@ import { encodeRequest } from './requests.ts'
 import type { EngineLog } from './warnings.ts'
 import { decodeClaim, encodeClaim } from './write/claims.ts'
 import { serialized } from './write/serialized-transaction.ts'
-import { Staging } from './write/staging.ts'
+import { Staging, validateStaged } from './write/staging.ts'
 import { errorOf, Writes } from './write/writes.ts'
 
 const CLOSE_MS = 2_000
@@ -163,12 +162,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     staged: StagedCommits,
     options: CallOptions & { readonly tx: SqlTransaction },
   ): Promise<boolean> {
-    for (const commit of [...staged.commits, ...(staged.fence === undefined ? [] : [staged.fence])]) {
-      // A staged commit must not use a lease. It is applied only after the application's SQL transaction commits. If
-      // the lease had ended by then, there would be no caller to report the failure to.
-      validateTransaction(commit, () => refuseArgument('a staged commit has a lease', 'use `commit`'))
-    }
-    validateCallOptions(options)
+    validateStaged(staged, options)
     return this.#calls.run(options, (call) => this.#staging.stage(call, staged, options.tx))
   }
 

@@ -11,6 +11,8 @@ import {
   type PlannedFault,
 } from './faults.ts'
 import { type AppProcess, type RunRecord, runScenario, type Scenario } from './scenario-run.ts'
+import type { OpenPGlite, SqlPool } from './sql/sql-types.ts'
+import { TestDatabase } from './sql/test-database.ts'
 import type { TestDure } from './test-dure.ts'
 import { checkDuration, type VirtualTimeOptions } from './test-world.ts'
 
@@ -63,6 +65,14 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly only?: number | readonly [number, number]
 }
 
+export interface SqlCrashTest<World, Result> extends Omit<CrashTest<World, Result>, 'setup'> {
+  readonly sql: OpenPGlite
+  /** Creates the tables in the empty database, and the outside world. Its pool works only until it returns. */
+  readonly setup?: (sql: SqlPool) => World | Promise<World>
+}
+
+type AnyCrashTest<World, Result> = CrashTest<World, Result> | SqlCrashTest<World, Result>
+
 export interface CrashTestResult {
   /** The number of writes and waits of the application at which faults were injected. */
   readonly boundaries: number
@@ -85,8 +95,11 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
   seed: true,
   realWaitMs: true,
   around: true,
+  sql: true,
 }
 
+/** A crash test in which each process has `dure.sql`. Every SQL commit is a crash point, and a crash rolls back what is open. */
+export function crashTest<World = undefined, Result = unknown>(test: SqlCrashTest<World, Result>): Promise<CrashTestResult>
 /**
  * Runs a scenario once, and then again for every write and wait of the application with each kind of fault. Rejects at
  * the first run whose `check` or `run` throws, with the fault, a timeline and the option that replays it.
@@ -100,10 +113,23 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
  * })
  * ```
  */
-export async function crashTest<World = undefined, Result = unknown>(
-  test: CrashTest<World, Result>,
+export function crashTest<World = undefined, Result = unknown>(test: CrashTest<World, Result>): Promise<CrashTestResult>
+export async function crashTest<World, Result>(
+  test: AnyCrashTest<World, Result>,
 ): Promise<CrashTestResult> {
   const scenario = scenarioOf(test)
+  const database = test.sql === undefined ? undefined : await TestDatabase.open(test.sql, 'empty')
+  try {
+    return await runAll(test, { ...scenario, database })
+  } finally {
+    await database?.close()
+  }
+}
+
+async function runAll<World, Result>(
+  test: AnyCrashTest<World, Result>,
+  scenario: Scenario<World, Result>,
+): Promise<CrashTestResult> {
   const { only, pairs = DEFAULTS.pairs, seed = 1 } = test
   const kinds = (test.faults ?? FAULTS).filter((kind) => kind !== 'deploy' || test.deploy !== undefined)
   const baseline = await runScenario(scenario, { faults: [], expected: [], writesMax: WRITES_MAX })
@@ -196,7 +222,7 @@ function throwIfFailed(
   )
 }
 
-function scenarioOf<World, Result>(test: CrashTest<World, Result>): Scenario<World, Result> {
+function scenarioOf<World, Result>(test: AnyCrashTest<World, Result>): Scenario<World, Result> {
   checkNames('the options of crashTest', test as CrashTest<unknown, unknown>, optionNames)
   const unknown = Object.keys(test).find((name) => !Object.hasOwn(optionNames, name))
   if (unknown !== undefined)

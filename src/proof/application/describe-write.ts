@@ -35,6 +35,18 @@ export function describeWrite(write: Write): Described | undefined {
   return { text: joined('text'), shape: joined('shape') }
 }
 
+const SQL_WRITE = /(?:^|[;()])\s*(insert|update|delete|merge)((?:\s+into|\s+from)?\s+[\w".]+)/gi
+
+/** Describes an SQL transaction by the tables that it changes, and by what it has staged for the store. */
+export function describeSql(statements: readonly string[], staged: Write): Described {
+  const phrases = Array.from(statements.join(';').matchAll(SQL_WRITE), ([, verb, table]) =>
+    `${verb}s${table}`.toLowerCase().replaceAll('"', '').replace(/\s+/g, ' '),
+  )
+  const sql = [...new Set(phrases)].join(', ') || 'runs SQL'
+  const own = describeWrite(staged)
+  return own === undefined ? same(sql) : { text: `${sql}, ${own.text}`, shape: `${sql}, ${own.shape}` }
+}
+
 /**
  * Returns the name that the application knows a queue or saga by. For a saga's internal queue, `+trip:1`, that is
  * `trip`.

@@ -6,8 +6,11 @@ import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import type { ReferenceLease } from '../../ports/key-value/reference/reference-lease.ts'
 import type { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import type { SqlCallOptions, SqlStaging } from '../../ports/key-value/sql-transaction.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { beginVirtualWait, markActive, type WaitKind } from './running-code.ts'
+import type { SqlSession } from './sql/sql-session.ts'
+import { SqlStore } from './sql/sql-store.ts'
 
 /**
  * The keys that a request may change, with the kind of each operation. The keys of a `claim` request are not known in
@@ -34,7 +37,8 @@ export interface StoreOwner {
    * is dead, a promise that never resolves.
    */
   readonly stopped: Promise<void> | undefined
-  readonly intercept: ((write: Write) => Interception) | undefined
+  /** `statements` are those of the SQL transaction that the write commits, if it does. */
+  readonly intercept: ((write: Write, statements?: readonly string[]) => Interception) | undefined
   /** A hook that is called for each store request. The crash test can kill the process from this hook. */
   readonly onRequest: (() => void) | undefined
   /** Called when a wait begins. The crash test can kill or pause the process from this hook. */
@@ -46,13 +50,18 @@ export class ProcessStore implements Port.KeyValueStore {
   readonly guarantees: Port.KeyValueStore['guarantees']
   /** The leases that this process holds. They are kept alive without keep-alive timers while the process runs. */
   readonly leases = new Set<ReferenceLease>()
+  readonly stage: SqlStaging['stage']
+  readonly hasWritten: SqlStaging['hasWritten']
   readonly #store: ReferenceStore
   readonly #owner: StoreOwner
 
-  constructor(model: ReferenceModel, owner: StoreOwner) {
-    this.#store = new ReferenceStore(model)
+  constructor(model: ReferenceModel, owner: StoreOwner, session?: SqlSession) {
+    const sql = session && new SqlStore(model, session)
+    this.#store = sql ?? new ReferenceStore(model)
     this.#owner = owner
-    this.guarantees = { ...this.#store.guarantees, engine: 'memory' }
+    this.guarantees = { ...this.#store.guarantees, engine: 'memory', ...(sql && { sqlTransactions: true }) }
+    this.stage = sql && ((staged, options) => this.#call(() => sql.stage(staged, options)))
+    this.hasWritten = sql && ((options) => this.#call(() => sql.hasWritten(options)))
   }
 
   get(key: Uint8Array, options?: Port.ReadOptions): Promise<Port.Stored> {
@@ -79,6 +88,7 @@ export class ProcessStore implements Port.KeyValueStore {
 
   put(key: Uint8Array, value: Uint8Array, options?: Port.PutOptions): Promise<Port.Written> {
     return this.#write(
+      options,
       () => [{ kind: 'put', key }],
       () => this.#store.put(key, value, options),
       () => true,
@@ -87,6 +97,7 @@ export class ProcessStore implements Port.KeyValueStore {
 
   delete(key: Uint8Array, options?: Port.WriteOptions): Promise<Port.Deleted> {
     return this.#write(
+      options,
       () => [{ kind: 'delete', key }],
       () => this.#store.delete(key, options),
       ({ existed }) => existed,
@@ -95,6 +106,7 @@ export class ProcessStore implements Port.KeyValueStore {
 
   commit(transaction: Port.Transaction, options?: Port.SessionOptions): Promise<Port.CommitResult> {
     return this.#write(
+      options,
       () => transaction.operations,
       () => this.#store.commit(transaction, options),
       (result) =>
@@ -105,6 +117,7 @@ export class ProcessStore implements Port.KeyValueStore {
 
   claim(request: ClaimRequest, options?: Port.CallOptions): Promise<ClaimResult> {
     return this.#write(
+      options,
       () =>
         request.selections.flatMap(({ sources }) =>
           sources.map(({ into }) => ({ kind: 'put', key: into }) as const),
@@ -167,12 +180,14 @@ export class ProcessStore implements Port.KeyValueStore {
   }
 
   async #write<Result>(
+    options: SqlCallOptions | undefined,
     write: () => Write,
     apply: () => Promise<Result>,
     hasChanged: (result: Result) => boolean,
   ): Promise<Result> {
     const owner = this.#owner
-    if (owner.intercept === undefined) return this.#call(apply)
+    // A write with `tx` gets its faults at COMMIT.
+    if (owner.intercept === undefined || options?.tx !== undefined) return this.#call(apply)
     while (owner.stopped !== undefined) await owner.stopped
     const { before, after } = owner.intercept(write())
     before?.()

@@ -19,8 +19,8 @@ interface Activity {
   virtualWaits: number
 }
 
-/** What application code can wait for between two writes: `dure.sleep`, or a read from the store. */
-export type WaitKind = 'sleep' | 'read'
+/** What application code can wait for between two writes: `dure.sleep`, a read, or the BEGIN of an SQL transaction. */
+export type WaitKind = 'sleep' | 'read' | 'begin'
 
 const current = inheritedStorage<Activity>()
 

@@ -1,10 +1,13 @@
 import { errorText } from '../../blocks/core/error-text.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import type { Logger } from '../../foundation/logger.ts'
-import { describeHandler, describeWrite } from './describe-write.ts'
+import { describeHandler, describeSql, describeWrite } from './describe-write.ts'
 import { type Boundary, describeFault, type PlannedFault } from './faults.ts'
 import type { Interception, Write } from './process-store.ts'
 import type { WaitKind } from './running-code.ts'
+import { ProcessPool } from './sql/process-pool.ts'
+import type { SqlPool } from './sql/sql-types.ts'
+import type { TestDatabase } from './sql/test-database.ts'
 import { TestDure } from './test-dure.ts'
 import { TestProcess } from './test-process.ts'
 import { TestWorld, type VirtualTimeOptions } from './test-world.ts'
@@ -24,13 +27,15 @@ const PAUSE_MARGIN_MS = 20_000
 const REQUESTS_PER_INSTANT_MAX = 50_000
 /** Only this many waits of one handler call get faults, so that a loop that polls does not add runs without end. */
 const WAITS_PER_CALL_MAX = 20
+const WAIT_VERBS = { sleep: 'sleeps', read: 'reads', begin: 'begins an SQL transaction' } as const
 
 /** Starts one process of the application: its workers, consumers and schedules. It is called again after each crash. */
 export type AppProcess<World> = (dure: TestDure, world: World) => unknown
 
 /** A crash test with its defaults filled in. */
 export interface Scenario<World, Result> extends VirtualTimeOptions {
-  readonly setup: () => World | Promise<World>
+  readonly database?: TestDatabase | undefined
+  readonly setup: (sql: SqlPool) => World | Promise<World>
   readonly apps: Readonly<Record<string, AppProcess<World>>>
   readonly deploys: Readonly<Record<string, AppProcess<World>>>
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
@@ -76,7 +81,8 @@ export async function runScenario<World, Result>(
   scenario: Scenario<World, Result>,
   plan: RunPlan,
 ): Promise<RunRecord> {
-  const world = new TestWorld(scenario)
+  scenario.database?.clean()
+  const world = new TestWorld(scenario, scenario.database)
   const run = new ScenarioRun(world, scenario, plan)
   try {
     return await withClock(world.clock, () => run.execute())
@@ -117,7 +123,7 @@ class ScenarioRun<World, Result> {
 
   async execute(): Promise<RunRecord> {
     const { setup, run, check, settleMs } = this.#scenario
-    const { clock } = this.#world
+    const { clock, sql } = this.#world
     const process = new TestProcess(this.#world, {
       name: 'test',
       logger: this.#loggerOf('test'),
@@ -125,7 +131,10 @@ class ScenarioRun<World, Result> {
     })
     const dure = new TestDure(this.#world, process, 'in a crash test')
     this.#processes.set(process, '')
-    this.#outside = await setup()
+    const setupSql = sql && new ProcessPool(sql, clock, process)
+    this.#outside = await setup(setupSql?.pool as SqlPool)
+    if (setupSql !== undefined)
+      setupSql.refusal = 'the pool of setup was used after setup, but it gets no faults: use dure.sql'
     for (const name of Object.keys(this.#apps)) this.#start(name)
     await this.#world.runUntil(clock.nowMs, () => this.#failure !== undefined)
     const result = await this.#complete('run', () => run(dure, this.#outside))
@@ -141,6 +150,8 @@ class ScenarioRun<World, Result> {
       if ((await check(dure, this.#outside, result as Result)) === false)
         throw new Error('check returned false')
     })
+    if (this.#failure === undefined) sql?.checkNoneBlocked()
+    this.#checkSql()
     return {
       boundaries: [...this.#boundaries, ...this.#waitBoundaries],
       shapes: this.#shapes,
@@ -192,7 +203,7 @@ class ScenarioRun<World, Result> {
       },
       onRequest: () => this.#countRequest(app),
       onWait: (kind) => this.#interceptWait(process, name, kind),
-      intercept: (write) => this.#intercept(process, own, write),
+      intercept: (write, statements) => this.#intercept(process, own, write, statements),
     })
     this.#processes.set(process, app)
     if (count > 1) this.#timeline.add(name, 'starts')
@@ -211,8 +222,13 @@ class ScenarioRun<World, Result> {
       })
   }
 
-  #intercept(process: TestProcess, own: ProcessState, write: Write): Interception {
-    const described = describeWrite(write)
+  #intercept(
+    process: TestProcess,
+    own: ProcessState,
+    write: Write,
+    statements?: readonly string[],
+  ): Interception {
+    const described = statements === undefined ? describeWrite(write) : describeSql(statements, write)
     if (described === undefined || this.#isChecking) return { after: () => false }
     const { faults, expected, writesMax } = this.#plan
     const shape = `${this.#processes.get(process)} ${described.shape}`
@@ -229,7 +245,7 @@ class ScenarioRun<World, Result> {
       this.#injected++
       this.#timeline.add(own.name, describeFault(fault!), true)
     }
-    const after = own.returned
+    const after = statements === undefined ? own.returned : undefined
     const isEarly = fault?.kind === 'crash-before' || fault?.kind === 'pause'
     return {
       before: () => {
@@ -263,7 +279,7 @@ class ScenarioRun<World, Result> {
     const wait = this.#waits++
     const who = caller.handler === undefined ? this.#processes.get(process) : describeHandler(caller.handler)
     if (this.#injected === faults.length)
-      this.#waitBoundaries.push({ index: this.#shapes.length - 1, wait, text: `${who} ${kind}s` })
+      this.#waitBoundaries.push({ index: this.#shapes.length - 1, wait, text: `${who} ${WAIT_VERBS[kind]}` })
     const fault = faults.find(({ boundary }) => 'wait' in boundary && boundary.wait === wait)
     if (fault === undefined) return
     this.#injected++
@@ -326,7 +342,14 @@ class ScenarioRun<World, Result> {
     this.#fail({ problem: how, isNondeterministic: true })
   }
 
+  #checkSql(): void {
+    const cause = this.#world.sql?.takeFailure()
+    if (cause !== undefined) this.#failure ??= { problem: cause.message, cause }
+  }
+
   #fail(failure: RunFailure): void {
+    // SQL that could not be simulated is the cause of whatever fails after it.
+    this.#checkSql()
     this.#failure ??= failure
   }
 }

@@ -9,6 +9,8 @@ import type { Logger } from '../../foundation/logger.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { stderrLogger } from '../../runtime/node/stderr-logger.ts'
 import { beginVirtualWait } from './running-code.ts'
+import type { SqlPool } from './sql/sql-types.ts'
+import { TestDatabase } from './sql/test-database.ts'
 import { TestProcess } from './test-process.ts'
 import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.ts'
 
@@ -26,8 +28,9 @@ const optionNames: Names<TestDureOptions> = {
   now: true,
   seed: true,
   realWaitMs: true,
-  logger: true,
   around: true,
+  sql: true,
+  logger: true,
 }
 
 /**
@@ -44,7 +47,8 @@ const optionNames: Names<TestDureOptions> = {
  */
 export async function testDure(options: TestDureOptions = {}): Promise<TestDure> {
   checkNames('the options of testDure', options, optionNames)
-  const world = new TestWorld(options)
+  const database = options.sql === undefined ? undefined : await TestDatabase.open(options.sql, 'any')
+  const world = new TestWorld(options, database)
   const process = new TestProcess(world, { name: 'test', logger: options.logger ?? stderrLogger() })
   return new TestDure(world, process, 'owns the clock')
 }
@@ -68,6 +72,14 @@ export class TestDure extends Dure {
     this.#ownsClock = role === 'owns the clock'
   }
 
+  /** This process's `pg` pool, connected to the database of the option `sql`. Pass it to your ORM. */
+  get sql(): SqlPool {
+    return (
+      this.#process.sql?.pool ??
+      refuseArgument('dure.sql was used, but the test has no database', 'pass sql: () => new PGlite()')
+    )
+  }
+
   /**
    * Moves the clock forward, and runs everything that falls due on the way, in order: delays, retries, timeouts,
    * schedules, sleeps and expiries. Idle time is skipped.
@@ -85,6 +97,7 @@ export class TestDure extends Dure {
     const advanced = this.#advancing.then(() => this.#world.runUntil(this.#world.clock.nowMs + durationMs))
     this.#advancing = advanced
     await advanced
+    this.#throwSqlFailure()
   }
 
   /** Runs until nothing is ready to run, without moving the clock. */
@@ -143,8 +156,16 @@ export class TestDure extends Dure {
     try {
       await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs + CLOSE_MS_MAX, () => hasEnded)
       if (hasEnded) await closing
+      this.#world.sql?.checkNoneBlocked()
+      this.#throwSqlFailure()
     } finally {
       this.#world.close()
+      await this.#world.sql?.database.close()
     }
+  }
+
+  #throwSqlFailure(): void {
+    const failure = this.#world.sql?.takeFailure()
+    if (failure !== undefined) throw failure
   }
 }

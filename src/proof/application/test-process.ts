@@ -7,6 +7,7 @@ import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
 import { ProcessStore, type StoreOwner } from './process-store.ts'
 import { beginVirtualWait } from './running-code.ts'
+import { ProcessPool } from './sql/process-pool.ts'
 import type { TestWorld } from './test-world.ts'
 import { withClock } from './virtual-date.ts'
 
@@ -24,6 +25,7 @@ export interface ProcessOptions {
 export class TestProcess implements StoreOwner {
   readonly runtime: BlockRuntime
   readonly store: ProcessStore
+  readonly sql: ProcessPool | undefined
   readonly intercept: StoreOwner['intercept']
   readonly onRequest: StoreOwner['onRequest']
   readonly onWait: StoreOwner['onWait']
@@ -55,7 +57,8 @@ export class TestProcess implements StoreOwner {
     this.intercept = intercept
     this.onRequest = onRequest
     this.onWait = onWait
-    this.store = new ProcessStore(world.model, this)
+    this.store = new ProcessStore(world.model, this, world.sql)
+    this.sql = world.sql && new ProcessPool(world.sql, clock, this)
     this.runtime = {
       name,
       logger,
@@ -137,6 +140,7 @@ export class TestProcess implements StoreOwner {
   freeze(): void {
     this.#isDead = true
     this.pause()
+    this.sql?.disconnect()
   }
 
   pause(): void {

@@ -1,15 +1,20 @@
-import { setImmediate, setTimeout } from 'node:timers'
 import { type Around, checkAround } from '../../blocks/core/around.ts'
+import { clearInterval, setImmediate, setInterval, setTimeout } from 'node:timers'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import type { Timer } from '../../runtime/runtime.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { RunningCode } from './running-code.ts'
+import { SqlSession } from './sql/sql-session.ts'
+import type { OpenPGlite } from './sql/sql-types.ts'
+import type { TestDatabase } from './sql/test-database.ts'
 import { VirtualClock } from './virtual-clock.ts'
 import { installDate } from './virtual-date.ts'
 
 const DEFAULT_START = Date.UTC(2030, 0, 1)
 const DEFAULT_REAL_WAIT_MS = 1_000
+const TICK_MS = 100
 
 /** The options that `testDure` and `crashTest` share. */
 export interface VirtualTimeOptions {
@@ -24,6 +29,8 @@ export interface VirtualTimeOptions {
   readonly realWaitMs?: number | undefined
   /** Wraps every handler, like the option of `open`. */
   readonly around?: Around | undefined
+  /** Creates the database behind `dure.sql`, whose transactions `{ tx }` accepts: `() => new PGlite()`. Dure closes it. */
+  readonly sql?: OpenPGlite | undefined
 }
 
 // The next two helpers use timers imported from Node, not the global ones, so that a test framework's fake timers
@@ -39,15 +46,16 @@ export class TestWorld {
   readonly random: SeededRandom
   readonly running: RunningCode
   readonly around: Around | undefined
+  readonly sql: SqlSession | undefined
+  readonly #realWaitMs: number
+  #steps = 0
   readonly #restoreDate: () => void
   readonly #idleWaiters: (() => void)[] = []
 
-  constructor({
-    now = DEFAULT_START,
-    seed = 1,
-    realWaitMs = DEFAULT_REAL_WAIT_MS,
-    around,
-  }: VirtualTimeOptions) {
+  constructor(
+    { now = DEFAULT_START, seed = 1, realWaitMs = DEFAULT_REAL_WAIT_MS, around }: VirtualTimeOptions,
+    database?: TestDatabase,
+  ) {
     this.startMs = Math.floor(now?.valueOf())
     if (typeof now === 'string' || !(this.startMs >= 0 && Number.isFinite(this.startMs)))
       refuseArgument(`now is ${described(now)}`, 'pass a valid Date, or milliseconds since 1970')
@@ -65,6 +73,10 @@ export class TestWorld {
     this.model.listen(() => clock.storeChanged())
     this.random = new SeededRandom(seed)
     this.running = new RunningCode(realWaitMs)
+    this.#realWaitMs = realWaitMs
+    this.sql =
+      database && new SqlSession(database, this.model, (delayMs, fire) => this.#deadline(delayMs, fire))
+    database?.run(`select setseed(1.0 / ${seed + 1})`)
     this.#restoreDate = installDate(clock)
   }
 
@@ -76,6 +88,7 @@ export class TestWorld {
     const { clock } = this
     for (;;) {
       await nextIteration()
+      this.#steps++
       if (isDone()) return true
       if (clock.isBusy) continue
       if (this.running.mayAwaitRealIo) await realMillisecond()
@@ -93,6 +106,25 @@ export class TestWorld {
   close(): void {
     this.clock.clear()
     this.#restoreDate()
+    this.sql?.close()
+  }
+
+  /** A virtual timer that also fires if nothing drives the clock for `realWaitMs`, because the test itself may be waiting. */
+  #deadline(delayMs: number, fire: () => void): Timer {
+    const virtual = this.clock.timer(delayMs, fire)
+    let [steps, idleMs] = [this.#steps, 0]
+    // Counting ticks instead of elapsed time tolerates a blocked event loop.
+    const real = setInterval(() => {
+      idleMs = steps === this.#steps ? idleMs + TICK_MS : 0
+      steps = this.#steps
+      if (idleMs > Math.max(this.#realWaitMs, DEFAULT_REAL_WAIT_MS)) fire()
+    }, TICK_MS)
+    return {
+      cancel: () => {
+        virtual.cancel()
+        clearInterval(real)
+      },
+    }
   }
 }
 

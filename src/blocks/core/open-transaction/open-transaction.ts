@@ -50,7 +50,10 @@ const ADVICE =
  */
 export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueStore): SqlTransaction {
   if (guarantees.sqlTransactions !== true) {
-    const advice = 'open the store with dure/engines/postgres'
+    const advice =
+      guarantees.engine === 'memory'
+        ? 'pass sql: () => new PGlite() to testDure or crashTest'
+        : 'open the store with dure/engines/postgres'
     throw new DureError(
       'unsupported',
       `a store on ${guarantees.engine} cannot join an SQL transaction: ${advice}`,

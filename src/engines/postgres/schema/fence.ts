@@ -6,7 +6,9 @@ import { CONFIRMATION_COST, HIGH_CHURN_OPTIONS } from './staging.ts'
  * The custom SQLSTATE for a lost claim. For example, a job handler's COMMIT fails with it if the worker no longer owns
  * the job.
  */
-const CLAIM_LOST = 'DU001'
+export const CLAIM_LOST = 'DU001'
+export const CLAIM_LOST_MESSAGE =
+  'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now'
 /** A custom SQLSTATE that rolls back a probe, and never leaves its function. */
 const PROBED = 'DU003'
 
@@ -108,7 +110,7 @@ begin
   end if;
   if holds is not true then
     raise sqlstate '${CLAIM_LOST}' using message =
-      'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now';
+      '${CLAIM_LOST_MESSAGE}';
   end if;
   delete from ${schema}.fence where id = new.id;
   return null;

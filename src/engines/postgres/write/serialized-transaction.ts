@@ -11,7 +11,7 @@ import type { Connections } from '../connections.ts'
  * The application's ROLLBACK can overtake a queued statement, which would then be autocommitted. To prevent that, a
  * writing statement does nothing if its current transaction id differs from this one.
  */
-const EXPECTED_XID = Symbol('expected transaction id')
+export const EXPECTED_XID: symbol = Symbol('expected transaction id')
 
 const CURRENT_XID = 'select pg_current_xact_id()::text as xid'
 
@@ -103,12 +103,20 @@ export async function callInTransaction<Result>(
   { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
 ): Promise<{ readonly result: Result; readonly xid: string }> {
   const text = (isThisStore: string): string =>
-    `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result
-    from (${CURRENT_XID}) as current where ${isThisStore}`
+    `${guardedCallSql(`${connections.schema}.${expression}`)} where ${isThisStore}`
   const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
   const [row] = await connections.query(call, query, serialized(tx, call))
   if (row!.result !== null) return { result: JSON.parse(row!.result as string), xid: row!.xid as string }
-  throw new DureError(
+  throw noOpenTransaction()
+}
+
+/** Evaluates `expression` only in the transaction `$1`, which is `EXPECTED_XID`. Otherwise its result is null. */
+export const guardedCallSql = (expression: string): string =>
+  `select xid, case when xid = coalesce($1::text, xid) then ${expression}::text end as result
+    from (${CURRENT_XID}) as current`
+
+export function noOpenTransaction(): DureError {
+  return new DureError(
     'invalid',
     'tx has no open transaction: run BEGIN on its connection first, and await every call that uses `tx` before COMMIT or ROLLBACK',
   )

@@ -1,7 +1,10 @@
 import { EventEmitter } from 'node:events'
 import { type Backoff, backoffMs } from '../../../foundation/backoff.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { SqlTransaction, StagedCommits } from '../../../ports/key-value/sql-transaction.ts'
+import { validateCallOptions, validateTransaction } from '../../../ports/key-value/validation.ts'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { encodeRequest } from '../requests.ts'
@@ -22,6 +25,16 @@ const FOLLOW_MS = 60_000
 /** When polling begins for a transaction whose client reports its end. That report misses a prepared or chained one. */
 const OBSERVED_MS = 250
 const CALL_MS = 5_000
+export const ASSIGNED_XID = 'select pg_current_xact_id_if_assigned()::text as xid'
+
+export function validateStaged(staged: StagedCommits, options: CallOptions): void {
+  for (const commit of [...staged.commits, ...(staged.fence === undefined ? [] : [staged.fence])]) {
+    // A staged commit must not use a lease. It is applied only after the application's SQL transaction commits. If
+    // the lease had ended by then, there would be no caller to report the failure to.
+    validateTransaction(commit, () => refuseArgument('a staged commit has a lease', 'use `commit`'))
+  }
+  validateCallOptions(options)
+}
 
 /**
  * Lets the application's SQL transactions write without holding the store's lock: their writes are inserted into the
@@ -50,8 +63,7 @@ export class Staging {
   }
 
   async hasWritten(call: Call, tx: SqlTransaction): Promise<boolean> {
-    const text = 'select pg_current_xact_id_if_assigned()::text as xid'
-    const [row] = await this.#connections.query(call, { text }, serialized(tx, call))
+    const [row] = await this.#connections.query(call, { text: ASSIGNED_XID }, serialized(tx, call))
     return row!.xid !== null
   }
 

@@ -81,10 +81,34 @@ export class ReferenceModel {
   #alarm: { cancel(): void } | undefined
   /** The earliest time at which a row or lease may expire. Checks for expiry are skipped until then. */
   #nextDueMs = Number.POSITIVE_INFINITY
+  #isExpirySuspended = false
 
   /** With the default clock, time never advances, so nothing expires. */
   constructor(clock: ModelClock = new ManualClock()) {
     this.clock = clock
+  }
+
+  /** Returns a copy on which commits can be tried. It has no change history, listeners or timers. */
+  fork(): ReferenceModel {
+    const fork = new ReferenceModel({ nowMs: () => this.clock.nowMs(), timer: () => ({ cancel() {} }) })
+    fork.#rows.copyFrom(this.#rows)
+    fork.#rowsByExpiry.copyFrom(this.#rowsByExpiry)
+    for (const [id, rows] of this.#rowsByLease)
+      fork.#rowsByLease.set(id, new SortedList(byKey).copyFrom(rows))
+    for (const entry of this.#leases) fork.#leases.set(...entry)
+    for (const entry of this.#answers) fork.#answers.set(...entry)
+    for (const entry of this.#lastNumbers) fork.#lastNumbers.set(...entry)
+    fork.#commits = this.#commits
+    fork.#nextDueMs = this.#nextDueMs
+    fork.#isExpirySuspended = this.#isExpirySuspended
+    return fork
+  }
+
+  /** While suspended, expired rows and those of ended leases stay, as on an engine whose write lock is held. */
+  suspendExpiry(isSuspended: boolean): void {
+    this.#expireDue()
+    this.#isExpirySuspended = isSuspended
+    this.#expireDue()
   }
 
   get(key: Uint8Array): Stored {
@@ -165,7 +189,7 @@ export class ReferenceModel {
   renew(id: string, forMs?: number): boolean {
     this.#expireDue()
     const lease = this.#leases.get(id)
-    if (lease === undefined) return false
+    if (lease === undefined || lease.dueMs <= this.clock.nowMs()) return false
     const dueMs = this.clock.nowMs() + (forMs ?? lease.ttlMs)
     this.#leases.set(id, { ...lease, dueMs })
     this.#expireBy(dueMs)
@@ -174,7 +198,8 @@ export class ReferenceModel {
 
   revoke(id: string): void {
     this.#expireDue()
-    this.#endLease(id)
+    if (this.#isExpirySuspended) this.renew(id, 0)
+    else this.#endLease(id)
   }
 
   /** Returns the current position in the change history. */
@@ -344,7 +369,7 @@ export class ReferenceModel {
 
   /** Expires every lease and row that is due, earliest first. */
   #expireDue(): void {
-    if (this.#nextDueMs > this.clock.nowMs()) return
+    if (this.#isExpirySuspended || this.#nextDueMs > this.clock.nowMs()) return
     let first = this.#nextToExpire()
     for (; first !== undefined && first.dueMs! <= this.clock.nowMs(); first = this.#nextToExpire()) {
       if ('id' in first) this.#endLease(first.id)

@@ -37,6 +37,8 @@ import { ReferenceLease } from './reference-lease.ts'
 import type { ReferenceModel } from './reference-model.ts'
 import { ReferenceWatch } from './reference-watch.ts'
 
+export type Effect<Value> = (model: ReferenceModel) => Value
+
 /**
  * A `KeyValueStore` client of a `ReferenceModel`. Each call takes effect atomically between its start and its return.
  *
@@ -76,13 +78,13 @@ export class ReferenceStore implements KeyValueStore {
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
     validateKey(key)
     validateReadOptions(options)
-    return this.#call(options, () => this.#model.get(key))
+    return this.read(options, (model) => model.get(key))
   }
 
   async getMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<Stored[]> {
     validateKeys(keys)
     validateReadOptions(options)
-    return this.#call(options, () => keys.map((key) => this.#model.get(key)))
+    return this.read(options, (model) => keys.map((key) => model.get(key)))
   }
 
   put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<Written> {
@@ -95,10 +97,10 @@ export class ReferenceStore implements KeyValueStore {
 
   async *range(range: KeyRange, options?: RangeOptions): AsyncGenerator<StoredRow, void, undefined> {
     validateRange(range, options)
-    const rows = await this.#call(options, () => this.#model.rows(range, options))
+    const rows = await this.read(options, (model) => model.rows(range, options))
     const valueBytesMax = options?.valueBytesMax
     for (const row of rows) {
-      this.#checkOpen(options)
+      this.checkOpen(options)
       // Always truncate values to `valueBytesMax`, although a store need not, so that tests detect a caller that uses
       // more of a value than it asked for.
       yield valueBytesMax === undefined ? row : { ...row, value: row.value.slice(0, valueBytesMax) }
@@ -113,7 +115,7 @@ export class ReferenceStore implements KeyValueStore {
 
   async claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
     validateClaim(request, options)
-    return this.#call(options, () => this.#model.claim(request))
+    return this.write(options, (model) => model.claim(request))
   }
 
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
@@ -162,20 +164,28 @@ export class ReferenceStore implements KeyValueStore {
       const signal = operation.kind === 'delete' ? undefined : operation.lease?.signal
       if (signal?.aborted) throw signal.reason
     }
-    return this.#call(options, () => this.#model.commit(transaction))
+    return this.write(options, (model) => model.commit(transaction))
+  }
+
+  protected read<Value>(options: CallOptions | undefined, effect: Effect<Value>): Promise<Value> {
+    return this.#call(options, effect)
+  }
+
+  protected write<Value>(options: CallOptions | undefined, effect: Effect<Value>): Promise<Value> {
+    return this.#call(options, effect)
   }
 
   /** Yields before and after the effect, so that concurrent calls interleave as they would with a remote store. */
-  async #call<Value>(options: CallOptions | undefined, effect: () => Value): Promise<Value> {
-    this.#checkOpen(options)
+  async #call<Value>(options: CallOptions | undefined, effect: Effect<Value>): Promise<Value> {
+    this.checkOpen(options)
     await undefined
-    this.#checkOpen(options)
-    const value = effect()
+    this.checkOpen(options)
+    const value = effect(this.#model)
     await undefined
     return value
   }
 
-  #checkOpen(options: CallOptions | undefined): void {
+  protected checkOpen(options: CallOptions | undefined): void {
     if (this.#isClosed) throw closed()
     if (options?.signal?.aborted === true) {
       throw new DureError('aborted', 'the call was aborted before it took effect', {

@@ -16,6 +16,12 @@ export class SortedList<Item> {
     this.#compare = compare
   }
 
+  /** Makes this empty list a copy of another. */
+  copyFrom(other: SortedList<Item>): this {
+    this.#chunks.push(...other.#chunks)
+    return this
+  }
+
   /** Returns the first item from a bound on, by default the first of all. */
   first(from: Bound<Item> = () => true): Item | undefined {
     const chunk = this.#chunks[this.#chunkIndex(from)]
