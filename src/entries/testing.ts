@@ -17,6 +17,7 @@ export {
 } from '../proof/application/crash-test.ts'
 export type { CrashFault } from '../proof/application/faults.ts'
 export type { AppProcess } from '../proof/application/scenario-run.ts'
+export type { OpenPGlite, PGliteDatabase, SqlPool } from '../proof/application/sql/sql-types.ts'
 export { type TestDure, type TestDureOptions, testDure } from '../proof/application/test-dure.ts'
 export type { VirtualTimeOptions } from '../proof/application/test-world.ts'
 export type {

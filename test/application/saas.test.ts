@@ -21,11 +21,14 @@ class World {
   /** The requests that had an effect: a repeat of an idempotency key or a webhook id has none. */
   readonly #effects = new Map<unknown, { path: string; body: Record<string, unknown> }>()
   uuids = 0
+  /** Makes the providers slow. */
+  delay: (() => Promise<void>) | undefined
   /** The handler of the newest server process. */
   serve!: (request: Request) => Promise<Response>
 
   constructor() {
     vi.stubGlobal('fetch', async (url: string | URL, { headers, signal, body }: RequestInit) => {
+      await this.delay?.()
       signal?.throwIfAborted()
       const key = new Headers(headers).get('idempotency-key') ?? new Headers(headers).get('webhook-id')
       const path = new URL(url).pathname
@@ -82,24 +85,25 @@ async function compile(program: string): Promise<(dure: TestDure, world: World) 
       dure,
       db: drizzle(dure.sql),
       env: { PROVIDERS_URL: 'http://providers' },
-      logger: { info() {}, error() {} },
+      logger: { info() {}, error: ({ err }: { err: Error }) => console.log(err.message) },
       onShutdown() {},
       serve: ({ fetch }: { fetch: World['serve'] }) => (world.serve = fetch),
       randomUUID: () => uuid(++world.uuids),
     }
-    return evaluate((id: string) => modules.get(id) ?? fakes, {})
+    return evaluate((id: string) => modules.get(id.replace(/^\.\//, '')) ?? fakes, {})
   }
 }
 const app = { server: await compile('server.ts'), worker: await compile('worker.ts') }
 
-const scenario = <Result>(
+const scenario = async <Result>(
   rows: string,
   run: (dure: TestDure, world: World) => Promise<Result>,
   check: (dure: TestDure, world: World, result: Result) => unknown,
-) =>
-  crashTest({
+) => {
+  await crashTest({
     sql: newPGlite,
     realWaitMs: 60_000,
+    pairs: 5,
     setup: async (sql) => {
       await sql.query(readFileSync(join(EXAMPLE, 'schema.sql'), 'utf8') + rows)
       return new World()
@@ -108,6 +112,7 @@ const scenario = <Result>(
     run,
     check,
   })
+}
 
 test.each(['verify', 'reject', 'ignore'])('a customer signs up, and chooses to %s the mail', (choice) =>
   scenario(
@@ -163,6 +168,33 @@ test('an export uploads every page, and can then no longer be cancelled', () =>
       expect(new Set(world.sent('/uploads', 'offset'))).toEqual(new Set([0, 100]))
       expect(await world.call(dure, `DELETE /api/exports/${id}`)).toBe('{"isCancelled":false}')
     },
+  ))
+
+test('an export that is cancelled during an upload stops', () =>
+  scenario(
+    documents(1),
+    async (dure, world) => {
+      world.delay = () => dure.sleep(600_000)
+      const { id } = JSON.parse(await world.call(dure, 'POST /api/exports'))
+      await dure.advance(1_000)
+      await world.call(dure, `DELETE /api/exports/${id}`)
+      await dure.advance(900_000)
+      return id
+    },
+    async (dure, world, id) => {
+      expect(await world.call(dure, `GET /api/exports/${id}`)).toContain('"state":"cancelled"')
+      expect(world.sent('/uploads', 'file')).not.toContain(id)
+    },
+  ))
+
+test('a digest can be sent at once', () =>
+  scenario(
+    TENANT,
+    async (dure, world) => {
+      await world.call(dure, 'PUT /api/digest', { timeZone: 'UTC' })
+      await world.call(dure, 'POST /api/digest/send')
+    },
+    (_dure, world) => expect(world.sent('/mails', 'text')).toContain('Documents: 0'),
   ))
 
 test('a daily digest is mailed once, until it is deleted', () =>

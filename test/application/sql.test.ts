@@ -5,7 +5,7 @@ import { Kysely, PostgresDialect } from 'kysely'
 import { describe, expect, test, vi } from 'vitest'
 import type { OpenTransaction } from '../../src/blocks/core/open-transaction/open-transaction.ts'
 import { postgres } from '../../src/entries/databases.ts'
-import { type SqlCrashTest, crashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
+import { crashTest, type SqlCrashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
 import { newPGlite } from './pglite.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
@@ -36,7 +36,9 @@ const billed = async (dure: TestDure) =>
 
 const bills = (dure: TestDure) => dure.queue<number>('bills')
 
-const billing = (options: Partial<SqlCrashTest<unknown, unknown>> & Pick<SqlCrashTest<unknown, unknown>, 'app'>) =>
+const billing = (
+  options: Partial<SqlCrashTest<unknown, unknown>> & Pick<SqlCrashTest<unknown, unknown>, 'app'>,
+) =>
   crashTest({
     sql: newPGlite,
     realWaitMs: 60_000,
@@ -154,13 +156,15 @@ test('an SQL projection applies each event once', () =>
   billing({
     pairs: 0,
     app: (dure) =>
-      dure.projection('report', {
-        from: dure.topic<number>('paid'),
-        version: 1,
-        into: postgres(dure.sql),
-        create: (sql) => sql.query('create table paid (cents int)'),
-        handle: ({ data }, sql) => sql.query('insert into paid values ($1)', [data]),
-      }).run(),
+      dure
+        .projection('report', {
+          from: dure.topic<number>('paid'),
+          version: 1,
+          into: postgres(dure.sql),
+          create: (sql) => sql.query('create table paid (cents int)'),
+          handle: ({ data }, sql) => sql.query('insert into paid values ($1)', [data]),
+        })
+        .run(),
     run: (dure) => dure.topic('paid').publish(1),
     check: async (dure) => expect((await dure.sql.query('table report.paid')).rows).toEqual([{ cents: 1 }]),
   }))

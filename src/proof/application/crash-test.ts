@@ -99,7 +99,9 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
 }
 
 /** A crash test in which each process has `dure.sql`. Every SQL commit is a crash point, and a crash rolls back what is open. */
-export function crashTest<World = undefined, Result = unknown>(test: SqlCrashTest<World, Result>): Promise<CrashTestResult>
+export function crashTest<World = undefined, Result = unknown>(
+  test: SqlCrashTest<World, Result>,
+): Promise<CrashTestResult>
 /**
  * Runs a scenario once, and then again for every write and wait of the application with each kind of fault. Rejects at
  * the first run whose `check` or `run` throws, with the fault, a timeline and the option that replays it.
@@ -113,10 +115,10 @@ export function crashTest<World = undefined, Result = unknown>(test: SqlCrashTes
  * })
  * ```
  */
-export function crashTest<World = undefined, Result = unknown>(test: CrashTest<World, Result>): Promise<CrashTestResult>
-export async function crashTest<World, Result>(
-  test: AnyCrashTest<World, Result>,
-): Promise<CrashTestResult> {
+export function crashTest<World = undefined, Result = unknown>(
+  test: CrashTest<World, Result>,
+): Promise<CrashTestResult>
+export async function crashTest<World, Result>(test: AnyCrashTest<World, Result>): Promise<CrashTestResult> {
   const scenario = scenarioOf(test)
   const database = test.sql === undefined ? undefined : await TestDatabase.open(test.sql, 'empty')
   try {

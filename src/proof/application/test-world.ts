@@ -1,5 +1,5 @@
-import { type Around, checkAround } from '../../blocks/core/around.ts'
 import { clearInterval, setImmediate, setInterval, setTimeout } from 'node:timers'
+import { type Around, checkAround } from '../../blocks/core/around.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
