@@ -53,7 +53,7 @@ export function rateLimitCheck<Request>(
       `rateLimit expects a limiter first, but got ${described(limiter)}`,
       'pass what `dure.limiter` returns',
     )
-  const context = limiter[internal]
+  const { context } = limiter[internal]
   checkOptionNames(context, options, { call: 'rateLimit', names: optionNames })
   const { key: keyOf, cost: costOf = () => 1, failOpen = false, timeoutMs } = options
   if (typeof keyOf !== 'function')

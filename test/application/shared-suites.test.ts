@@ -5,6 +5,7 @@ import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { TestProcess } from '../../src/proof/application/test-process.ts'
 import { TestWorld } from '../../src/proof/application/test-world.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
+import { around, aroundSuite } from '../blocks/around-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
@@ -46,7 +47,7 @@ describe('testDure passes the suites of the blocks', () => {
   let isOpen = true
   let ticking: Promise<void>
   beforeAll(async () => {
-    dure = await testDure({ realWaitMs: 0, logger: { warn() {}, error() {} } })
+    dure = await testDure({ around, realWaitMs: 0, logger: { warn() {}, error() {} } })
     // The suites wait in real time, so the clock follows it.
     ticking = (async () => {
       while (isOpen) await Promise.all([dure.advance(TICK_MS), realSleep(TICK_MS)])
@@ -59,6 +60,7 @@ describe('testDure passes the suites of the blocks', () => {
   })
   queueSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  aroundSuite(() => dure)
   indexSuite(() => [dure, dure])
   getManySuite(() => [dure, dure])
   scheduleSuite(() => [dure, dure])

@@ -6,6 +6,7 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from '../promises/eventually.ts'
+import { around, aroundSuite } from './around-suite.ts'
 import { contentionSuite } from './contention-suite.ts'
 import { getManySuite } from './get-many-suite.ts'
 import { indexSuite } from './index-suite.ts'
@@ -25,12 +26,13 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 describe('in a directory', PATIENT, () => {
   let dure: Dure
   beforeAll(async () => {
-    dure = await open({ directory: join(directory, 'suite') })
+    dure = await open({ directory: join(directory, 'suite'), around })
   })
   afterAll(() => dure.close())
   queueSuite(() => [dure, dure])
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  aroundSuite(() => dure)
   contentionSuite(() => [dure, dure])
   indexSuite(() => [dure, dure])
   getManySuite(() => [dure, dure])
@@ -44,12 +46,13 @@ describe('on a cluster', PATIENT, () => {
   let clients: readonly [Dure, Dure]
   beforeAll(async () => {
     const { addresses: connect } = cleanup.use(await ProcessCluster.start({ nodeCount: 3 }))
-    clients = [cleanup.use(await open({ connect })), cleanup.use(await open({ connect }))]
+    clients = [cleanup.use(await open({ connect })), cleanup.use(await open({ connect, around }))]
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)

@@ -4,11 +4,13 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { KafkaServer } from '../../bench/contenders/kafka/kafka-server.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import type { Dure } from '../../src/entries/index.ts'
 import { open } from '../../src/entries/index.ts'
 import { kafka } from '../../src/entries/kafka.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { logCases } from '../../src/ports/event-log/conformance/cases.ts'
 import type { EventLog } from '../../src/ports/event-log/event-log.ts'
+import { around, aroundSuite } from '../blocks/around-suite.ts'
 import { describeInteroperability } from './kafka-interoperability.ts'
 import { requireKafka } from './require-kafka.ts'
 
@@ -31,6 +33,15 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
 
   const cases = logCases.map((each, i) => [each.name, each, `topic-${i}`] as const)
   test.each(cases)('%s', { timeout: 60_000 }, (_, { run }, topic) => run(log, topic))
+
+  describe('around', () => {
+    let dure: Dure
+    beforeAll(async () => {
+      dure = await open({ directory: join(directory, 'around'), events: engine(), around })
+    }, 60_000)
+    afterAll(() => dure.close())
+    aroundSuite(() => dure, ['event', 'projection'])
+  })
 
   test('groups, transactions, event stores and projections work as in the store', {
     timeout: 120_000,

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { around, aroundSuite } from '../blocks/around-suite.ts'
 import { contentionSuite } from '../blocks/contention-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
@@ -25,12 +26,13 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   beforeAll(async () => {
     await cleanup.use(server).start()
     const engine = postgres({ url: server.url })
-    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine }))]
+    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine, around }))]
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)
@@ -187,12 +189,13 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   beforeAll(async () => {
     await cleanup.use(cluster).start()
     const engine = etcd({ endpoints: cluster.endpoints })
-    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine }))]
+    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine, around }))]
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)

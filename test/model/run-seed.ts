@@ -79,7 +79,7 @@ export async function runSeed(
       if (failure !== undefined && failure.guarantee !== guarantee) return true
       const lines = [
         error instanceof Violation ? error.message : inspect(error),
-        `DURE_SEED=${seed}, ${scenario.workers} workers, ${show(scenario.setups)}`,
+        `DURE_SEED=${seed}, ${scenario.workers} workers, around ${scenario.around ?? 'is not set'}, ${show(scenario.setups)}`,
         ...run.world.trace,
       ]
       failure = { guarantee, report: lines.join('\n') }

@@ -83,6 +83,7 @@ const programSuites: readonly Suite[] = [
       'test/pages/api-page.test.ts',
       'test/pages/getting-started.test.ts',
       'test/pages/hidden-types.test.ts',
+      'test/pages/recipes.test.ts',
       'test/pages/unit-testing-page.test.ts',
       'test/promises',
       'test/proof/operations-page.test.ts',

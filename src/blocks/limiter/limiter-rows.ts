@@ -7,13 +7,22 @@ import { type Rate, ttlOf, type Usage } from './sliding-window.ts'
 export const LIMITERS = '+limiter'
 export const KEY_CHARACTERS_MAX = 256
 
+/** A worker whose jobs wait for units. It keeps its position until `untilMs`. */
+export interface Waiter {
+  readonly worker: number
+  readonly untilMs: number
+}
+
+interface KeyState {
+  readonly usage: Usage
+  readonly waiters?: readonly Waiter[] | undefined
+}
+
 /**
  * The stored usage of one rate-limited key. `count` and `perMs` record the limit that the last writer used; they are
  * for display only.
  */
-export interface UsageRow extends Rate {
-  readonly usage: Usage
-}
+export interface UsageRow extends Rate, KeyState {}
 
 export const usageKey = (limiter: string, key: string): Uint8Array => utf8(`${LIMITERS}\0${limiter}\0${key}`)
 
@@ -30,18 +39,20 @@ export const decodeUsageRow = (key: Uint8Array, value: Uint8Array): UsageRow =>
   parseRow<UsageRow>(
     key,
     value,
-    ({ count, perMs, usage }) =>
-      Number.isFinite(count + perMs) && usage.every(([atMs, units]) => Number.isFinite(atMs + units)),
+    ({ count, perMs, usage, waiters = [] }) =>
+      waiters.every(({ untilMs }) => Number.isFinite(untilMs)) &&
+      Number.isFinite(count + perMs) &&
+      usage.every(([atMs, units]) => Number.isFinite(atMs + units)),
   )
 
-export const usageOf = (key: Uint8Array, value: Uint8Array | undefined): Usage =>
-  value === undefined ? [] : decodeUsageRow(key, value).usage
+export const usageOf = (key: Uint8Array, value: Uint8Array | undefined): KeyState =>
+  value === undefined ? { usage: [] } : decodeUsageRow(key, value)
 
 export const encodeUsage = (
-  usage: Usage,
+  { usage, waiters }: KeyState,
   rate: Rate,
   nowMs: number,
 ): { readonly value: Uint8Array; readonly ttlMs: number } => ({
-  value: utf8(JSON.stringify({ count: rate.count, perMs: rate.perMs, usage } satisfies UsageRow)),
-  ttlMs: ttlOf(usage, rate, nowMs),
+  value: utf8(JSON.stringify({ count: rate.count, perMs: rate.perMs, usage, waiters } satisfies UsageRow)),
+  ttlMs: ttlOf(usage, rate, nowMs, waiters?.at(-1)?.untilMs),
 })

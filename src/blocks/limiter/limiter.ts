@@ -15,6 +15,7 @@ import type { Transactions } from '../transaction/transact.ts'
 import type { Tx } from '../transaction/tx.ts'
 import { resetLimiterKey } from './admin.ts'
 import { checkLimiterKey, encodeUsage, LIMITERS, usageKey, usageOf } from './limiter-rows.ts'
+import type { Quota } from './quota-turn.ts'
 import { type Allowance, decide, type Rate } from './sliding-window.ts'
 import type { TakeBatcher } from './take-batcher.ts'
 
@@ -118,9 +119,10 @@ export class Limiter {
     })
   }
 
-  /** Gives the middleware in `integrations/` access to the limiter's context. */
-  get [internal](): BlockContext {
-    return this.#dependencies.context
+  /** For the middleware in `integrations/`, and for workers, whose jobs share the key `jobs`. */
+  get [internal](): Quota & { readonly context: BlockContext } {
+    const { context, takes } = this.#dependencies
+    return { context, key: usageKey(this.name, 'jobs'), rate: this.#rate, clock: takes.clock }
   }
 
   #takeIn(tx: Tx, key: string, cost: number): Promise<Allowance> {
@@ -128,10 +130,13 @@ export class Limiter {
     const row = usageKey(this.name, key)
     const attempt = joinAttempt(tx, { kind: 'limiter', name: this.name, store })
     return attempt.updateRow(`${LIMITERS}\0${this.name}`, key, (value) => {
-      const before = usageOf(row, value)
+      const { usage: before, waiters } = usageOf(row, value)
       const nowMs = this.#dependencies.takes.clock.nowMs(row, before)
       const { allowance, usage } = decide(before, this.#rate, cost, nowMs)
-      return { result: allowance, put: usage === before ? undefined : encodeUsage(usage, this.#rate, nowMs) }
+      return {
+        result: allowance,
+        put: usage === before ? undefined : encodeUsage({ usage, waiters }, this.#rate, nowMs),
+      }
     })
   }
 }

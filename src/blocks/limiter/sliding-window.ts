@@ -92,6 +92,9 @@ function withEntry(usage: Usage, { count, perMs, isPaced }: Limit, cost: number,
   return isShared ? usage.with(-1, [atMs, units + cost]) : [...usage, [atMs, cost]]
 }
 
-/** Returns the TTL of a key's usage row: the time until its newest entry leaves the window, plus a margin. */
-export const ttlOf = (usage: Usage, { perMs }: Rate, nowMs: number): number =>
-  Math.min(Math.ceil(usage.at(-1)![0] + perMs - nowMs) + EXPIRY_MARGIN_MS, limits.ttlMsMax)
+/** Returns the TTL of a key's usage row: the time until its newest entry leaves the window and `untilMs` has passed, plus a margin. */
+export const ttlOf = (usage: Usage, { perMs }: Rate, nowMs: number, untilMs = nowMs): number =>
+  Math.min(
+    Math.ceil(Math.max((usage.at(-1)?.[0] ?? 0) + perMs, untilMs) - nowMs) + EXPIRY_MARGIN_MS,
+    limits.ttlMsMax,
+  )

@@ -111,7 +111,7 @@ export class TakeBatcher {
       timeoutMs: Math.max(1, Math.ceil(deadlineMs - runtime.clock.monotonicMs())),
     })
     const { value, version } = await store.get(key, call())
-    let usage = usageOf(key, value)
+    let { usage, waiters } = usageOf(key, value)
     const nowMs = this.clock.nowMs(key, usage)
     let rate: Rate | undefined
     const decided: (readonly [Take, Allowance])[] = []
@@ -123,7 +123,7 @@ export class TakeBatcher {
       decided.push([take, next.allowance])
     }
     if (rate !== undefined) {
-      const operations = [{ kind: 'put', key, ...encodeUsage(usage, rate, nowMs) } as const]
+      const operations = [{ kind: 'put', key, ...encodeUsage({ usage, waiters }, rate, nowMs) } as const]
       const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, call())
       for (const take of batch) take.isSent = false
       if (!committed) return false

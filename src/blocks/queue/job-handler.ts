@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -7,6 +8,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { type AfterError, type BackoffMs, checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
+import type { Limiter } from '../limiter/limiter.ts'
 import type { EncodedOutcome } from './job-outcome.ts'
 import type { StoredJob } from './job-rows.ts'
 import { foreignWorkOptions } from './option-advice.ts'
@@ -58,6 +60,10 @@ export interface WorkOptions<Data = unknown> {
   readonly outageMs?: number
   /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number
+  /** A quota, such as tokens per minute. Each attempt waits until it can take its `cost` from the limiter's key `jobs`. */
+  readonly limiter?: Limiter | undefined
+  /** Returns a job's units, an integer from 0 to the limiter's `count` (default 1). Otherwise the job is dead-lettered. */
+  readonly cost?: ((data: Data) => number | Promise<number>) | undefined
   /** Called for each failed attempt. It may return `retry` (the default), `dead-letter`, `skip`, `{ retryInMs }` or `{ snoozeMs }`. */
   readonly onError?:
     | ((error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>)
@@ -69,7 +75,7 @@ export interface WorkOptions<Data = unknown> {
   readonly onTrouble?: OnTrouble
 }
 
-const workNames: Names<WorkOptions> = {
+const workNames: Names<Omit<WorkOptions, 'limiter' | 'cost'>> = {
   concurrency: true,
   attempts: true,
   backoffMs: true,
@@ -94,8 +100,22 @@ export function checkWorkOptions<Data>(
   options: WorkOptions<Data>,
   more: object = {},
 ): void {
-  checkOptionNames(context, options, { call, names: { ...workNames, ...more }, foreign: foreignWorkOptions })
+  // BullMQ's `limiter: { max, duration }` remains an unknown option, with advice.
+  const hasQuota = options?.limiter?.[internal] !== undefined || options?.cost !== undefined
+  const names = { ...workNames, ...more, ...(hasQuota && { limiter: true, cost: true }) }
+  checkOptionNames<object>(context, options, { call, names, foreign: foreignWorkOptions })
   checkWorkLimits(options)
+  if (!hasQuota) return
+  const { limiter, cost } = options
+  if (call !== 'queue.work')
+    refuseArgument(`${call} has no options limiter and cost`, 'use queue.work, or perSecond')
+  if (limiter?.[internal]?.context?.store !== context.store || !('rate' in limiter[internal]))
+    refuseArgument(
+      `limiter is ${described(limiter)}`,
+      "pass the result of dure.limiter, from the queue's Dure instance",
+    )
+  if (cost !== undefined && typeof cost !== 'function')
+    refuseArgument(`cost is ${described(cost)}`, 'pass a function, such as (data) => data.tokens')
 }
 
 export function checkWorkLimits<Data>(options: WorkOptions<Data>): void {

@@ -110,7 +110,7 @@ export interface JobMetadata {
   readonly isLost?: boolean | undefined
   /** The number of consecutive attempts whose worker lost its claim. */
   readonly losses?: number | undefined
-  /** Set from a lost claim until the handler runs again. A claim that is lost meanwhile uses no attempt. */
+  /** Set after a lost claim, and while waiting for a limiter, until the handler runs. A claim that is lost meanwhile uses no attempt. */
   readonly isRecovering?: boolean | undefined
   /** Whether the job has been snoozed, and so no longer shares a batch. */
   readonly isSnoozed?: boolean | undefined

@@ -40,7 +40,7 @@ export const foreignWorkOptions: Advice = {
   ...advising('use "concurrency"', 'teamSize', 'teamConcurrency', 'localConcurrency', 'concurrentJobs'),
   ...advising('use queue.workMany', 'batchSize', 'batch'),
   ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs'),
-  ...advising('use "perSecond"', 'limiter', 'rateLimit'),
+  ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'limiter', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
 }
 

@@ -21,6 +21,7 @@ import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+import { usageKey } from '../limiter/limiter-rows.ts'
 import { StoredSchedules } from '../schedule/stored/stored-schedules.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
@@ -301,7 +302,8 @@ export class Queue<Data, Result = void> {
     const { context, queue } = this.#access
     const keys = this.#keys
     const where = `queue ${queue}`
-    await checkWriteAccess(context, [rowKey(queue, 'end')])
+    const quotaRows = options.limiter?.[internal] ? [usageKey(options.limiter.name, '')] : []
+    await checkWriteAccess(context, [rowKey(queue, 'end'), ...quotaRows])
     if (keys.perKey !== undefined) await storeLimits(context, { queue, where }, keys.perKey)
     const definition = { ...this.#access, keys, handler, options }
     const worker = detached(() => new JobWorker(this.#session, definition))

@@ -1,5 +1,6 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
+import { wrappedCall } from './around.ts'
 import type { Choices } from './draw.ts'
 import type { Process, World } from './world.ts'
 
@@ -53,6 +54,7 @@ export async function handle<Result>(
   effect: (attempt: Attempt) => Result | Promise<Result>,
 ): Promise<Result> {
   if (process.state === 'gone') return never()
+  if (world.around && wrappedCall.getStore() === undefined) world.unwrapped.push(name)
   const attempt: Attempt = {
     name,
     process,

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { aroundOf } from './around.ts'
 import { DAY_MS, HOUR_MS } from './draw.ts'
 import type { Environment } from './environment.ts'
 import type { Application, Feature } from './feature.ts'
@@ -31,8 +32,9 @@ export class ScenarioRun {
     this.#features = features
   }
 
-  async run({ workers, setups, operations }: Scenario): Promise<void> {
+  async run({ workers, setups, operations, around }: Scenario): Promise<void> {
     const { world } = this
+    world.around = around && aroundOf(around)
     world.observer = (await world.spawn('observer')).dure
     for (const name of ['producer 0', 'producer 1']) world.producers.push((await world.spawn(name)).dure)
     for (const [name, feature] of Object.entries(this.#features))
@@ -46,6 +48,8 @@ export class ScenarioRun {
       await this.#advance(0)
     }
     await this.#finish()
+    if (world.unwrapped.length > 0)
+      throw new Violation('every handler runs inside around', world.unwrapped.join(', '))
     await this.#each((application) => application.check())
     if (this.#environment.isVirtual) await this.#checkRetention()
   }

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
-import { DAY_MS, type Drawn, HOUR_MS, record, variant } from './draw.ts'
+import { AROUNDS } from './around.ts'
+import { DAY_MS, type Drawn, HOUR_MS, record, sometimes, variant } from './draw.ts'
 import type { Feature } from './feature.ts'
 import type { Release } from './world.ts'
 
@@ -26,6 +27,7 @@ export type Disturbance = Drawn<typeof disturbance>
 
 export interface Scenario {
   readonly workers: number
+  readonly around: keyof typeof AROUNDS | undefined
   /** By the name of the feature. */
   readonly setups: Readonly<Record<string, unknown>>
   readonly operations: readonly (Disturbance | readonly [feature: string, operation: unknown])[]
@@ -45,5 +47,6 @@ export function scenarios(features: Readonly<Record<string, Feature>>): fc.Arbit
     }),
     workers: fc.integer({ min: 1, max: 3 }),
     setups: record(Object.fromEntries(entries.map(([name, { setup }]) => [name, setup]))),
+    around: sometimes(fc.constantFrom(...(Object.keys(AROUNDS) as (keyof typeof AROUNDS)[])), 2),
   })
 }

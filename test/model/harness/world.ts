@@ -1,4 +1,5 @@
 import { Dure } from '../../../src/app/dure.ts'
+import type { Around } from '../../../src/blocks/core/around.ts'
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { Connection, Environment } from './environment.ts'
 
@@ -32,6 +33,9 @@ export class World {
   readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
   readonly releases = new Set<Release>()
   readonly trace: string[] = []
+  around: Around | undefined
+  /** The handlers that ran outside `around`. */
+  readonly unwrapped: string[] = []
   /** The network, for an application that sends requests. `runtime` is that of the sender. */
   fetch?: (runtime: BlockRuntime, url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
   readonly #offsetsMs = new Map<string, number>()
@@ -83,7 +87,11 @@ export class World {
     }
     const log = (_fields: unknown, message: string): void => void this.log(`${name} logs: ${message}`)
     const fetch: BlockRuntime['fetch'] = (...request) => this.fetch!(runtime, ...request)
-    const dure = new Dure(store, { ...runtime, clock, fetch }, { logger: { warn: log, error: log } })
+    const dure = new Dure(
+      store,
+      { ...runtime, clock, fetch },
+      { logger: { warn: log, error: log }, around: this.around },
+    )
     const process: Process = {
       name,
       release,

@@ -50,7 +50,7 @@ class JobsApplication implements Application<Operation> {
 
   async start(process: Process): Promise<void> {
     const history = this.#history
-    const { work, batch } = history.setup
+    const { work, batch, quota } = history.setup
     const perKey = { ...history.setup.perKey }
     if (process.release === 'changed' && perKey.concurrency !== undefined) {
       perKey.concurrency++
@@ -58,7 +58,11 @@ class JobsApplication implements Application<Operation> {
     }
     this.#keyLimit = perKey.concurrency ?? Infinity
     const queue = this.#queueOf(process.dure, perKey)
-    if (batch === undefined) await queue.work((job) => this.#handle(process, [job])[0]!, work)
+    const limiter =
+      quota &&
+      process.dure.limiter('quota', { ...quota.limiter, perMs: this.#world.shortened(quota.limiter.perMs) })
+    if (batch === undefined)
+      await queue.work((job) => this.#handle(process, [job])[0]!, { ...work, limiter, cost: quota?.cost })
     else
       await queue.workMany((all) => Promise.allSettled(this.#handle(process, all)), {
         ...work,
@@ -233,8 +237,14 @@ class JobsApplication implements Application<Operation> {
   }
 
   async #replay(letters: readonly Job[], replay: () => Promise<unknown>): Promise<void> {
-    const { jobs } = this.#history
+    const { jobs, setup, observations } = this.#history
     for (const letter of letters) letter.isReplayed = true
+    // With a limiter, a job gets its final data before it waits for units, or is refused for its cost.
+    const hasStarted = (job: Job): boolean =>
+      job.attempts.length > 0 ||
+      (setup.quota !== undefined &&
+        (job.deadLettered !== undefined ||
+          observations.some(({ open }) => open.get(job)?.state === 'running')))
     // Replaying a debounced job after a newer one has started would bring back old data, so it is discarded.
     const isSuperseded = ({ options, key, number }: Job): boolean =>
       options.debounce !== undefined &&
@@ -243,10 +253,10 @@ class JobsApplication implements Application<Operation> {
           job.number > number &&
           job.key === key &&
           job.options.debounce?.key === options.debounce?.key &&
-          job.attempts.length > 0,
+          hasStarted(job),
       )
     const replays = jobs
-      .filter((job) => letters.includes(job) && !isSuperseded(job))
+      .filter((job) => letters.includes(job) && !isSuperseded(jobs[job.number]!))
       .map((letter, at): Job => {
         return {
           name: `${letter.name} replayed`,

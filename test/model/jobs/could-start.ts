@@ -1,5 +1,5 @@
 import { type Attempt, DEFAULT_GRACE_MS } from '../harness/handler.ts'
-import type { History, Job, Observation } from './history.ts'
+import { canNeverFit, costOf, type History, type Job, type Observation, unitsBetween } from './history.ts'
 
 /** The liveness timeout, and the time that the other workers need to notice it. */
 const RECOVERY_MS = 16_000
@@ -42,6 +42,23 @@ export function couldStart(
   if (isRetry && work.outageMs !== 0 && failing.length >= BREAKER_JOBS) return false
   if (world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + RECOVERY_MS > from.atMs)) return false
   if (usesRate(calls.flat(), work.perSecond)) return false
+  if (setup.quota !== undefined) {
+    const { count, perMs } = setup.quota.limiter
+    const sinceMs = from.atMs - perMs - world.skewMs
+    // A crashed worker may have taken units, and keeps its position among the waiters until it is overdue.
+    if (
+      world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + world.workers.length * RECOVERY_MS > sinceMs)
+    )
+      return false
+    // No job overtakes one that waits for its units.
+    const left = count - unitsBetween({ setup, jobs }, sinceMs, to.atMs)
+    if (
+      [...from.open.keys(), ...to.open.keys()].some(
+        (each) => !canNeverFit(setup, each) && costOf(setup, each) > left,
+      )
+    )
+      return false
+  }
 
   if (job.key !== undefined) {
     const others = jobs.filter((other) => other !== job && other.key === job.key)

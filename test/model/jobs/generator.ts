@@ -1,4 +1,5 @@
 import fc from 'fast-check'
+import type { LimiterOptions } from '../../../src/blocks/limiter/limiter.ts'
 import type { Debounce } from '../../../src/blocks/queue/debounce.ts'
 import type { WorkOptions } from '../../../src/blocks/queue/job-handler.ts'
 import type { PerKey } from '../../../src/blocks/queue/keys/key-limits.ts'
@@ -40,6 +41,18 @@ export interface JobBehaviour extends Behaviour {
 export const oneKey = (): string => 'a'
 export const threeKeys = (number: number): string => 'abc'[number % 3]!
 
+const unevenCost = (number: number): number => [1, 4, 0, 2, 1][number % 5]!
+const sometimesTooCostly = (number: number): number => (number % 4 === 1 ? 1_000 : 2)
+
+const quota = record({
+  limiter: fc.constantFrom<LimiterOptions>(
+    { count: 4, perMs: 3_000 },
+    { count: 5, perMs: 700 },
+    { count: 9, perMs: 40_000 },
+  ),
+  cost: fc.constantFrom(undefined, unevenCost, unevenCost, sometimesTooCostly),
+})
+
 export const perKey = fc.oneof(
   { withCrossShrink: true },
   { weight: 3, arbitrary: options<PerKey>({ concurrency: [1, 2], perSecond: [1, 20] }) },
@@ -53,7 +66,7 @@ export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
   schema: [anySchema()],
 })
 
-export const workOptions = options<WorkOptions<number>>({
+export const workOptions = options<Omit<WorkOptions<number>, 'limiter' | 'cost'>>({
   concurrency: [2, 5],
   attempts: [1, 2, 3],
   backoffMs: [0, 8_000, linearBackoff],
@@ -105,7 +118,8 @@ export const setup = record({
   perKey,
   work: workOptions,
   batch: sometimes(options<Omit<WorkManyOptions, keyof WorkOptions>>({ size: [1, 10], waitMs: [0, 400] }), 4),
-})
+  quota: sometimes(quota, 3),
+}).map((drawn) => ({ ...drawn, quota: drawn.batch ? undefined : drawn.quota }))
 
 export const operation = fc.oneof(
   variant(14, 'add', {

@@ -2,7 +2,7 @@ import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
-import { type History, type Job, resultOf } from './history.ts'
+import { canNeverFit, type History, type Job, resultOf, unitsBetween } from './history.ts'
 
 /** How long a job may wait although it could start. */
 const START_WITHIN_MS = 1_500
@@ -143,27 +143,44 @@ export const timedGuarantees: Guarantees<History> = {
     for (const attempts of attemptsByKey(jobs)) yield* tooFast(attempts, setup.perKey.perSecond)
   },
 
-  *'among the due jobs of a key, the highest priority starts first'({ jobs, setup, world }) {
+  *'the jobs of any period cost no more than the limiter allows'(history) {
+    if (history.setup.quota === undefined) return
+    const { count, perMs } = history.setup.quota.limiter
+    for (const { name, startMs } of history.calls.flat()) {
+      const units = unitsBetween(history, startMs - perMs + history.world.skewMs + 1, startMs)
+      if (units > count) yield `${name} brought the usage to ${units}`
+    }
+  },
+
+  *'among the due jobs of a key, the highest priority starts first'({ jobs, setup, world, observations }) {
     // A job that a crashed worker had claimed is not available meanwhile.
     if (world.crashes.length > 0) return
-    for (const {
-      name,
-      key,
-      options,
-      attempts: [first],
-      dueMs,
-      addedMs,
-    } of jobs) {
+    for (const job of jobs) {
+      const { name, key, options, dueMs, addedMs } = job
+      const [first] = job.attempts
       if (first === undefined || options.debounce) continue
       const knownMs = Math.max(dueMs, addedMs) + 1_000 + world.skewMs
       for (const lower of jobs) {
         if (lower.key !== key || (lower.options.priority ?? 0) >= (options.priority ?? 0)) continue
+        // A job that waits for a limiter is claimed already.
+        const waitsSince = (startMs: number): boolean =>
+          setup.quota !== undefined &&
+          observations.every(
+            ({ atMs, open }) =>
+              atMs <= knownMs ||
+              atMs >= startMs ||
+              open.get(lower)?.state === 'running' ||
+              open.get(job)?.state === 'running',
+          )
         // In an ordered key, a retry keeps its place.
         const attempts =
           key !== undefined && setup.perKey.concurrency === 1 ? lower.attempts.slice(0, 1) : lower.attempts
         if (
           attempts.some(
-            ({ startMs }) => knownMs < startMs && startMs < first.startMs - (setup.batch?.waitMs ?? 0),
+            ({ startMs }) =>
+              knownMs < startMs &&
+              !waitsSince(startMs) &&
+              startMs < first.startMs - (setup.batch?.waitMs ?? 0),
           )
         )
           yield `${lower.name} overtook ${name}`
@@ -191,7 +208,7 @@ function possibleEnds(history: History, job: Job): string[] {
   const ends = []
   if (!behaviour.confirms && attempts.some(({ outcome }) => outcome === 'returns')) ends.push('done')
   if (options.expiresInMs !== undefined && attempts.length === 0) ends.push('expired')
-  if (mayFail(history, job)) ends.push('failed')
+  if (mayFail(history, job) || canNeverFit(history.setup, job)) ends.push('failed')
   return ends
 }
 

@@ -56,4 +56,21 @@ export interface History {
   effects: ReadonlyMap<string, number>
 }
 
+export const costOf = ({ quota }: Setup, { number }: Job): number => quota?.cost?.(number) ?? 1
+export const canNeverFit = (setup: Setup, job: Job): boolean =>
+  costOf(setup, job) > (setup.quota?.limiter.count ?? Infinity)
+
+/** The units of the attempts that started after `fromMs`, up to `toMs`. */
+export const unitsBetween = (
+  { setup, jobs }: Pick<History, 'setup' | 'jobs'>,
+  fromMs: number,
+  toMs: number,
+): number =>
+  jobs.reduce(
+    (sum, job) =>
+      sum +
+      costOf(setup, job) * job.attempts.filter(({ startMs }) => fromMs < startMs && startMs <= toMs).length,
+    0,
+  )
+
 export const resultOf = ({ number }: Job): string => `result ${number}`

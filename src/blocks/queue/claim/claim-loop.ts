@@ -17,7 +17,7 @@ import type { ClaimerOptions } from './claimer-options.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
 import { type AddOutcome, JobClaimer } from './job-claimer.ts'
 import { type Completion, JobCompleter, type WriteOutcome } from './job-completer.ts'
-import { awaitTurn, isSuspect, resumeRecovered } from './suspects.ts'
+import { awaitTurn, isSuspect, markClaimed } from './suspects.ts'
 
 /** Receives what a `ClaimLoop` claims. It is also the owner of its jobs in `asHandler`. */
 export interface ClaimRunner {
@@ -77,6 +77,7 @@ export class ClaimLoop {
   /** Resolves once the code that awaits the latest `add` has continued. The added job starts only after that. */
   #callerResumed: Promise<void> | undefined
   #isProbing = false
+  #holds = 0
 
   /** Starts to claim. The runner is not called before the caller's synchronous code has ended. */
   constructor(context: BlockContext, session: ClaimSession, runner: ClaimRunner, options: ClaimLoopOptions) {
@@ -94,7 +95,10 @@ export class ClaimLoop {
     this.#resuming = new BackgroundTask(context, { ...reporting, action: 'resume recovered jobs' })
     // A batch that is filling does not count towards the concurrency.
     const calls = concurrency + (batches?.waitMs ? 1 : 0)
-    this.#slots = new ConcurrencySlots(calls * (batches?.size ?? 1), () => batches?.free === 0)
+    this.#slots = new ConcurrencySlots(
+      calls * (batches?.size ?? 1),
+      () => this.#holds > 0 || batches?.free === 0,
+    )
     this.#claimer = new JobClaimer({
       ...options,
       context,
@@ -117,6 +121,12 @@ export class ClaimLoop {
     await this.#looping
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
+  }
+
+  /** Claims no further jobs until the result is disposed. */
+  hold(): Disposable {
+    this.#holds++
+    return { [Symbol.dispose]: () => void (--this.#holds === 0 && this.#slots.wake()) }
   }
 
   /** Ends the wait for a change of the queue. */
@@ -230,7 +240,7 @@ export class ClaimLoop {
       return
     }
     const resumed = await this.#resuming.retryUntilStopped(found.lease.signal, () =>
-      resumeRecovered(this.#context, queue, found),
+      markClaimed(this.#context, queue, found, 'running'),
     )
     if (resumed !== undefined) return await this.#runner.run(resumed, slot)
     slot.free()

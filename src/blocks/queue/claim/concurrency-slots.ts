@@ -5,7 +5,7 @@ export class ConcurrencySlots {
   #used = 0
   #waiters: (() => void)[] = []
 
-  /** No slot is free while `isBusy` returns true. It must become false only when a slot is released. */
+  /** No slot is free while `isBusy` returns true. When it becomes false, release a slot or call `wake`. */
   constructor(limit: number, isBusy?: () => boolean) {
     this.#isBusy = isBusy
     this.#limit = limit

@@ -30,7 +30,7 @@ export async function dismissalOf(ref: QueueRef, job: StoredJob): Promise<Requeu
   return dueAt === undefined ? undefined : { row: job, operations: postpone(runtime, queue, job, dueAt) }
 }
 
-function expiryOf(ref: QueueRef, job: StoredJob): Completion {
+export function expiryOf(ref: QueueRef, job: StoredJob): Completion {
   const where = `queue ${ref.queue}`
   const message = `${where}: job ${job.id} expired before its first attempt`
   return {

@@ -42,22 +42,23 @@ export async function awaitTurn(
 }
 
 /**
- * Records that a recovered job is about to run, so that another crash counts against it. Returns the job with its new
+ * Records whether a claimed job is waiting or about to run: a crash counts only against the latter. Returns the job with its new
  * fencing token, or undefined if it was cancelled. It is safe to retry after any error.
  */
-export async function resumeRecovered(
+export async function markClaimed(
   { store }: BlockContext,
   queue: string,
   job: ClaimedJob,
+  state: 'waiting' | 'running',
 ): Promise<ClaimedJob | undefined> {
   const { key, version, session } = job
-  const resumed = { ...job, isRecovering: false }
-  const put = putRunning(queue, { ...resumed, begun: job.begun - 1 }, { session, worker: `r${version}` })
+  const marked = { ...job, isRecovering: state === 'waiting' }
+  const put = putRunning(queue, { ...marked, begun: job.begun - 1 }, { session, worker: `r${version}` })
   const result = await store.commit({ comparisons: [{ key, version }], operations: [put] })
-  if (result.committed) return { ...resumed, version: result.version }
+  if (result.committed) return { ...marked, version: result.version }
   // An earlier commit may have been applied without a response.
   const found = await store.get(key)
   return found.exists && equalBytes(found.value, put.value)
-    ? { ...resumed, version: found.version }
+    ? { ...marked, version: found.version }
     : undefined
 }

@@ -1,6 +1,7 @@
 import { text } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import type { DureError } from '../../../foundation/errors.ts'
+import { internal } from '../../../foundation/internal.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
@@ -48,6 +49,7 @@ import { scheduledQueue } from '../scheduled-queue.ts'
 import type { BatchCollector } from './batch-collector.ts'
 import { type FailureRules, failureCompletion, isSnooze, reportJob, Snooze, Unclaim } from './job-failures.ts'
 import { ProgressWriter } from './job-progress.ts'
+import { JobQuota } from './job-quota.ts'
 import { type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
@@ -69,7 +71,10 @@ type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
 /** The mutable state of one attempt. */
 interface Attempt extends RunningJob {
+  readonly run: HandlerRun
   readonly claimed: ClaimedJob
+  /** Set if the job has no valid cost. It then fails without a call of its handler. */
+  readonly refusal: DureError | undefined
   confirmed?: Confirmed | undefined
   progress?: ProgressWriter
   hasEnded?: boolean
@@ -88,6 +93,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
   readonly #policy: FailurePolicy<Job<Data>>
   readonly #failureRules: FailureRules
   readonly #running: RunningJobs
+  readonly #quota: JobQuota<Data> | undefined
   readonly #preparing: BackgroundTask
   readonly #unmarking: BackgroundTask
   readonly #schedules: Promise<void>
@@ -119,6 +125,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     const reporting = { where, parent, onTrouble }
     this.#failureRules = { ...definition, policy, onTrouble, recordFailure: this.#recordFailure.bind(this) }
     this.#running = new RunningJobs(context, queue, reporting)
+    this.#quota = options.limiter?.[internal] && new JobQuota(definition, this.loop, this.#running)
     this.#preparing = new BackgroundTask(context, { ...reporting, action: 'prepare jobs for their handler' })
     this.#unmarking = new BackgroundTask(context, { ...reporting, action: 'free the slots of aborted jobs' })
     this.#schedules = runSchedules(context, {
@@ -133,7 +140,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
   async stop(): Promise<void> {
     this.#batches?.flush()
     await this.loop.close()
-    await this.#schedules
+    await Promise.all([this.#schedules, this.#quota?.line.serving])
     this.#running.close()
     await flushActivity(this.#context, this.#definition.queue)
   }
@@ -148,19 +155,28 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     const prepared = needsPreparation(found)
       ? await this.#preparing.retryUntilStopped(found.lease.signal, () => prepareJob(this.#definition, found))
       : found
-    if (prepared !== undefined && 'key' in prepared) return this.#attempt(prepared, slot)
+    if (prepared === undefined || !('key' in prepared)) return this.#dismiss(found, slot, prepared)
+    // A job without attempts left is dead-lettered, and needs no units.
+    if (this.#quota === undefined || prepared.begun > this.#policy.attempts)
+      return this.#attempt(prepared, slot)
+    const { job, refusal, dismissal } = await this.#quota.admit(prepared)
+    return dismissal ? this.#dismiss(job, slot, dismissal) : this.#attempt(job, slot, refusal)
+  }
+
+  /** Ends a claim without an attempt. There is no completion if the claim is known to be lost. */
+  async #dismiss(job: ClaimedJob, slot: Slot, completion: Completion | undefined): Promise<void> {
     slot.free()
-    if (prepared === undefined || (await this.#store(found, prepared)) !== 'written') await this.onLost(found)
+    if (completion === undefined || (await this.#store(job, completion)) !== 'written') await this.onLost(job)
   }
 
   onMalformed(rows: readonly MalformedRow[]): Promise<void> {
     return deadLetterMalformed(this.#definition, rows, this.#definition.options.onTrouble)
   }
 
-  async #attempt(claimed: ClaimedJob, slot: Slot): Promise<void> {
+  async #attempt(claimed: ClaimedJob, slot: Slot, refusal?: DureError): Promise<void> {
     const { queue, read, options } = this.#definition
     const run = new HandlerRun(this.#context, this.#where, claimed.lease.signal)
-    const attempt: Attempt = { claimed, run }
+    const attempt: Attempt = { claimed, run, refusal }
     const job = this.#jobOf(attempt)
     const name = attemptName(claimed.id, claimed.version)
     this.#running.add(name, attempt)
@@ -173,6 +189,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
         job.data = await read(claimed.data)
         // The attempt may have been cancelled or released while an asynchronous schema was reading its data.
         if (attempt.ended !== undefined) throw attempt.ended.reason
+        if (refusal !== undefined) throw refusal
         return await this.#callHandler(attempt, job, slot)
       })
       if (attempt.snooze !== undefined && !attempt.confirmed) throw attempt.snooze
@@ -314,7 +331,8 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     }
     const requested =
       attempt.snooze ?? (error instanceof Snooze ? error : await this.#policy.requestedAction(error, job))
-    return !attempt.confirmed && failureCompletion(this.#failureRules, claimed, error, requested)
+    const action = attempt.refusal && error === attempt.refusal && requested !== 'skip' ? 'fail' : requested
+    return !attempt.confirmed && failureCompletion(this.#failureRules, claimed, error, action)
   }
 
   #closeBreaker(): void {

@@ -16,7 +16,7 @@ const EARLY_CANCELLATIONS_MAX = 1_000
 
 /** One attempt of a job in this worker. */
 export interface RunningJob {
-  readonly run: HandlerRun
+  readonly run: Pick<HandlerRun, 'interrupt'>
   /**
    * Set if the attempt was interrupted by a cancellation, or `released` by a shutdown. In the second case this worker
    * has to requeue the job.

@@ -1,0 +1,63 @@
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { stampOf } from '../../core/elapsed-time.ts'
+import { perSecondLimit } from '../../limiter/sliding-window.ts'
+import { type QueueRef, rowKey } from '../job-rows.ts'
+import { hashOf } from '../keys/group-rows.ts'
+import { readLimits } from '../keys/key-limits.ts'
+import { gateWaitMs, putGate, takeStarts } from '../rate-gate.ts'
+
+type Key = string | undefined
+
+/** `perSecond` and `perKey.perSecond` pace claims. These gates pace the starts too, which a limiter may have delayed. */
+interface StartGates {
+  readonly comparisons: readonly Comparison[]
+  queueWaitMs(): number
+  keyWaitMs(key: Key): number
+  take(key: Key): void
+  operations(): Operation[]
+}
+
+export async function readStartGates(
+  { context, queue, perSecond }: QueueRef & { readonly perSecond: number | undefined },
+  jobKeys: readonly Key[],
+): Promise<StartGates> {
+  const { store, runtime } = context
+  const read = async (name: string, rate: number) => {
+    const key = rowKey(queue, 'gate', `start ${name}`)
+    const { value, version } = await store.get(key)
+    return {
+      name,
+      row: { key, version },
+      limit: perSecondLimit(rate),
+      waitMs: value ? gateWaitMs(runtime, value) : 0,
+      taken: 0,
+    }
+  }
+  const keys = [...new Set(jobKeys)].filter((key) => key !== undefined)
+  const perKey = keys.length > 0 ? (await readLimits(context, queue)).perSecond : undefined
+  const ofKeys = perKey ? await Promise.all(keys.map((key) => read(hashOf(key), perKey))) : []
+  const ofQueue = perSecond ? await read('all', perSecond) : undefined
+  const all = ofQueue ? [ofQueue, ...ofKeys] : ofKeys
+  const ofKey = (key: Key) => ofKeys[keys.indexOf(key!)]
+  const waitMs = (gate: typeof ofQueue): number =>
+    gate && gate.taken >= gate.limit.count ? gate.limit.perMs : (gate?.waitMs ?? 0)
+  return {
+    comparisons: all.map(({ row }) => row),
+    queueWaitMs: () => waitMs(ofQueue),
+    keyWaitMs: (key) => waitMs(ofKey(key)),
+    take(key) {
+      for (const gate of [ofQueue, ofKey(key)]) if (gate) gate.taken++
+    },
+    operations: () =>
+      all
+        .filter(({ taken }) => taken > 0)
+        .flatMap((gate) => {
+          const put = putGate(gate.row.key, {
+            ...stampOf(runtime),
+            closedMs: takeStarts(gate.limit, 0, gate.taken).closedMs,
+          })
+          // The key's next job is not claimed before it can start.
+          return gate === ofQueue ? [put] : [put, { ...put, key: rowKey(queue, 'gate', gate.name) }]
+        }),
+  }
+}
