@@ -115,13 +115,14 @@ export type {
   StepState,
 } from '../blocks/saga/inspect.ts'
 export type { PurgedRuns } from '../blocks/saga/purge.ts'
+export type { RetrySagasOptions } from '../blocks/saga/retry-many.ts'
 export {
   Saga,
   type SagaOptions,
   type SagaWorkOptions,
   type StartOptions,
 } from '../blocks/saga/saga.ts'
-export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
+export { type RetrySagaOptions, SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
 export type {
   AfterStepError,
   JobsOptions,
@@ -131,6 +132,7 @@ export type {
   Steps,
   Winner,
 } from '../blocks/saga/steps.ts'
+export type { AfterSagaError, OnSagaError } from '../blocks/saga/worker/saga-definition.ts'
 export type { CatchUp, When } from '../blocks/schedule/due-times.ts'
 export type {
   ComparedEntries,

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../promises/eventually.ts'
+import { sagaRepairSuite } from './saga-repair-suite.ts'
 import { sagaRunsSuite } from './saga-runs-suite.ts'
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -10,6 +11,7 @@ const hang = (): Promise<never> => new Promise(() => {})
 /** The behaviour of fan-out, `continueAsNew`, listing and shutdown that every engine must show. */
 export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
   sagaRunsSuite(clients)
+  sagaRepairSuite(clients)
 
   test('a saga fans out to the workers of another process, and continues as new with its messages', async () => {
     const [dure, other] = clients()

@@ -18,7 +18,7 @@ import { readPage } from '../core/rows/read-pages.ts'
 import { countJobs } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
-import { type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
+import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
 import { isPosition, lastPartOf, positionOf } from './storage/run-index.ts'
 import {
@@ -29,6 +29,7 @@ import {
   PHASES,
   type Phase,
   parseQueueName,
+  REPAIR_MARKER,
   readEnd,
   readRun,
   readStep,
@@ -313,7 +314,7 @@ export async function readSaga(
   const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
     const name = stepOf(row.key)
-    if (name === '' || record.hasStaleSteps) continue
+    if (name === '' || name === REPAIR_MARKER || record.hasStaleSteps) continue
     try {
       steps.push([name, readStep(row, `the step ${name}`)])
     } catch (error) {
@@ -333,7 +334,9 @@ export async function readSaga(
     if (step.jobs !== undefined) {
       const { queue, count, token } = step.jobs
       const open =
-        state.state === 'waiting' ? await readState(store, { saga, id, token }, options) : undefined
+        state.state === 'waiting'
+          ? await readState(store, fanOutId({ saga, id }, step.jobs), options)
+          : undefined
       const idPrefix = jobIdOf({ saga, id, token }, '')
       jobs = { queue, count, ...(open && { ended: open.state.collectedCount }) }
       if (results)

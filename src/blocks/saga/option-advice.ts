@@ -19,7 +19,7 @@ const retriesOfSteps = advise('set `attempts` on each steps.step', 'attempts', .
 export const foreignSagaOptions: Advice = {
   ...retriesOfSteps,
   ...advise('set `concurrency` on saga.work', 'concurrency'),
-  ...advise('use `onTrouble` of saga.work', 'onFailure', 'onError'),
+  ...advise('use `onError`, or `onTrouble` of saga.work', 'onFailure'),
   ...advise('use `keepMs`', 'retention', 'workflowRetention'),
 }
 
@@ -60,7 +60,7 @@ export const foreignWorkOptions: Advice = {
     'workerConcurrency',
     'maxConcurrentWorkflowTaskExecutions',
   ),
-  ...advise('use `onTrouble`, or `onError` of a step', 'onError', 'onFailure'),
+  ...advise('use `onTrouble`, or `onError` of a step or of dure.saga', 'onError', 'onFailure'),
 }
 
 export const foreignStepOptions: Advice = {

@@ -20,6 +20,7 @@ import {
   jobOfSaga,
   logRange,
   NEVER,
+  REPAIR_MARKER,
   readStep,
   rowKey,
   type StepRecord,
@@ -125,7 +126,8 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
     { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') },
     call,
   ))
-    steps.set(stepOf(row.key), readStep(row, `a step of ${saga}/${id}`))
+    if (stepOf(row.key) !== REPAIR_MARKER)
+      steps.set(stepOf(row.key), readStep(row, `a step of ${saga}/${id}`))
   // The prefix also finds the jobs of steps that are no longer in the journal.
   const token = tokenPrefix(run)
   const fanOuts: RunTree['fanOuts'][number][] = [...steps.values()].flatMap(({ jobs }) =>
@@ -166,7 +168,7 @@ async function readChildren(
   const children = new Map<string, FoundRun>()
   for (const name of names) {
     // The prefixes also find the children of steps that are no longer in the journal.
-    const scans = ['/', '#'].map((next) =>
+    const scans = ['/', '#', '~'].map((next) =>
       scanRuns(store, name, { ...call, range: prefixRange(rowKey(name, 'run', id + next)) }),
     )
     for (const candidates of [readRuns(store, name, ids, call), ...scans]) {
@@ -213,6 +215,7 @@ async function deleteTree(
     if (busy.length > 0) return `the job ${queue}/${busy[0]} has not ended`
     await deleteRows(store, callbackRange(queue, `${callbackPrefix(saga)}${id}\0${token}`), [])
   }
+  await deleteRows(store, prefixRange(rowKey(saga, 'incoming', id, '')), [])
   if (!(await removeRun(context, saga, { id, ...row }, run))) return changed
   counts.runs++
   return undefined

@@ -11,22 +11,35 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
 import { logOf } from '../core/monitor.ts'
+import { isDureTx } from '../core/open-transaction/open-transaction.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
+import { joinAttempt } from '../transaction/attempt.ts'
+import { Creations } from '../transaction/creations.ts'
+import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
+import { deliverIncoming, type Incoming, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
+import { restartSaga, retrySaga } from './storage/retry-saga.ts'
 import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
-import { cancelSaga, type RunCall, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
+import { cancelSaga, type RunCall, sendMessage, skipStep } from './storage/update-saga.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
-export interface SendOptions extends CallOptions {
+export interface SendOptions extends CallOptions, Partial<JoinOptions> {
   /** Deduplicates the message. A saga remembers the last 1,000 keys. */
   readonly idempotencyKey?: string | undefined
 }
 
-const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
-const withoutTx = { tx: 'only saga.start can join a transaction: make this call after the commit' }
+export interface RetrySagaOptions extends CallOptions {
+  /** Compensates this step and those that began after it, and repeats them with new keys. */
+  readonly from?: string | undefined
+}
+
+const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, tx: true, ...callNames }
+const withoutTx = {
+  tx: 'only start, send and cancel can join a transaction: make this call after the commit',
+}
 const REASON_CHARACTERS_MAX = 2_000
 const MISSING_WARNING_MS = 30_000
 
@@ -106,49 +119,83 @@ export class SagaRun<Result = unknown> {
    * Sends a message to `steps.receive(name)`. The message is buffered until the saga calls `receive`. With an
    * `idempotencyKey`, it is received once, however often it is sent.
    *
-   * Errors: `invalid` when the saga does not exist or has ended.
+   * Errors: `invalid` when the saga does not exist or has ended. With `tx`, a worker logs that instead.
    */
   async send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
     checkOptionNames(this.#context, options, {
       call: 'run.send',
       names: sendOptionNames,
-      misplaced: withoutTx,
       foreign: foreignSendOptions,
     })
-    const { idempotencyKey, signal, timeoutMs } = options
+    const { idempotencyKey, tx, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
     const sent = newMessage(name, message, idempotencyKey)
+    const key = idempotencyKey && scopedMessageKey(rowKey(this.#saga, 'in', this.id), idempotencyKey)
+    const identity = this.#identity
+    if (tx !== undefined) {
+      const sentAt = Math.floor(this.#context.runtime.clock.wallMs())
+      return this.#join({ identity, key, message: { ...sent, sentAt } }, { ...call, tx })
+    }
+    // Messages of committed transactions come first.
+    await deliverIncoming(this.#context, this.#saga, { ...call, id: this.id })
     if (
       await sendMessage(this.#context, this.#saga, this.id, sent, {
-        key: idempotencyKey && scopedMessageKey(rowKey(this.#saga, 'in', this.id), idempotencyKey),
-        identity: this.#identity,
-        hasTimestamp: true,
         ...call,
+        key,
+        identity,
+        hasTimestamp: true,
       })
     )
       return
     refuseNotRunning(this.#saga, this.id)
   }
 
+  /** Cancels the saga if and only if the transaction commits. A worker of the saga applies the cancellation. */
+  cancel(reason: string | undefined, options: CallOptions & JoinOptions): Promise<void>
   /**
    * Cancels the saga and compensates its steps in reverse order, even if it has already completed. Resolves once the
    * cancellation is stored; `result` rejects with `undone` when the compensation has finished. Returns false if the
    * saga does not exist, or its compensation has already started.
    */
-  cancel(reason = 'it was cancelled', options: CallOptions = {}): Promise<boolean> {
+  cancel(reason?: string, options?: CallOptions): Promise<boolean>
+  /** Overload for callers whose `tx` may be undefined. */
+  cancel(
+    reason: string | undefined,
+    options: CallOptions & Partial<JoinOptions>,
+  ): Promise<boolean | undefined>
+  cancel(reason = 'it was cancelled', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     if (typeof reason !== 'string' || reason.length > REASON_CHARACTERS_MAX) {
       refuseArgument(
         `the reason is ${described(reason)}`,
         `use a string of up to ${REASON_CHARACTERS_MAX} characters`,
       )
     }
+    const tx = options?.tx
+    if (tx !== undefined) return this.#join({ identity: this.#identity, cancel: reason }, { ...options, tx })
     return this.#withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
   }
 
-  /** Resumes a `stuck` saga after the cause has been fixed. Returns false if the saga is not stuck. */
-  retry(options: CallOptions = {}): Promise<boolean> {
-    return this.#withCall(options, (call) => retrySaga(this.#context, this.#saga, this.id, call))
+  /**
+   * Resumes a `stuck` saga after the cause has been fixed. A failed step gets new attempts with the same key. Returns
+   * false if the saga is not stuck.
+   *
+   * Errors: `invalid` if the saga has not begun the step `from`, or is stuck in its compensation.
+   */
+  async retry(options: RetrySagaOptions = {}): Promise<boolean> {
+    checkNames('the options', options, { from: true, ...callNames }, withoutTx)
+    return this.#withCall(options, (call) =>
+      retrySaga(this.#context, this.#saga, this.id, { ...call, from: options.from }),
+    )
+  }
+
+  /**
+   * Starts a compensated saga again, with its stored input and new step keys. Returns false if it is not `undone`.
+   *
+   * Errors: `invalid` for a child saga, which its parent repeats.
+   */
+  restart(options: CallOptions = {}): Promise<boolean> {
+    return this.#withCall(options, (call) => restartSaga(this.#context, this.#saga, this.id, call))
   }
 
   /**
@@ -169,6 +216,15 @@ export class SagaRun<Result = unknown> {
    */
   state(options?: SagaStateOptions): Promise<SagaState | undefined> {
     return readSaga(this.#context, this.#saga, this.id, { ...options, identity: this.#identity })
+  }
+
+  async #join(incoming: Incoming, options: CallOptions & JoinOptions): Promise<void> {
+    checkNames('the options', options, { tx: true, ...callNames })
+    const { tx } = options
+    const creation = { operations: [putIncoming(this.#context, this.#saga, this.id, incoming)] }
+    if (!isDureTx(tx)) return createInSql(this.#context, creation, { ...options, tx })
+    const attempt = joinAttempt(tx, { kind: 'saga', name: this.#saga, store: this.#context.store })
+    attempt.writeSet(Creations).add(Promise.resolve(creation))
   }
 
   /** Rejects the option `tx`, and copies the other options. */

@@ -30,11 +30,12 @@ import type { SagaSummary } from './inspect.ts'
 import { type ListSagasOptions, listSagas } from './inspect.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './option-advice.ts'
 import { type PurgedRuns, purgeSaga } from './purge.ts'
+import { type RetrySagasOptions, retryMany } from './retry-many.ts'
 import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 import { checkSagaId, endedQueueOf, identityOf, queueOf, readRun, rowKey } from './storage/saga-rows.ts'
-import type { SagaDefinition } from './worker/saga-definition.ts'
+import type { OnSagaError, SagaDefinition } from './worker/saga-definition.ts'
 import { SagaWorker } from './worker/saga-worker.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
@@ -54,12 +55,19 @@ export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
   readonly schema?: StandardSchema<Input>
   /** Retention of an ended saga, with its steps and its result (default 7 days). */
   readonly keepMs?: number
+  /**
+   * Called with the error of a failed run. `undo`, the default, compensates the run. `stuck` holds it, with the results
+   * of its steps, for `run.retry` or `run.cancel`. A failed step arrives as `step-failed`, with a copy of its error as
+   * the `cause`.
+   */
+  readonly onError?: OnSagaError | undefined
 }
 
 const sagaOptionNames: Names<SagaOptions> = {
   version: true,
   schema: true,
   keepMs: true,
+  onError: true,
   key: true,
   perKey: true,
 }
@@ -154,6 +162,7 @@ export class Saga<Input = unknown, Result = unknown> {
   readonly #body: (steps: Steps, input: Input) => Result | Promise<Result>
   readonly #version: number
   readonly #keepMs: number
+  readonly #onError: OnSagaError | undefined
   readonly #schema: StandardSchema<Input> | undefined
   readonly #type: SagaType
   readonly #workers = new Set<SagaWorker>()
@@ -177,7 +186,9 @@ export class Saga<Input = unknown, Result = unknown> {
       names: sagaOptionNames,
       foreign: foreignSagaOptions,
     })
-    const { version = 1, keepMs = KEEP_MS, schema } = options
+    const { version = 1, keepMs = KEEP_MS, schema, onError } = options
+    if (onError !== undefined && typeof onError !== 'function')
+      refuseArgument(`onError is ${described(onError)}`, "pass a function that returns 'stuck' or 'undo'")
     if (!(Number.isSafeInteger(version) && version > 0)) {
       refuseArgument(`version is ${described(version)}`, 'use a positive integer')
     }
@@ -190,6 +201,7 @@ export class Saga<Input = unknown, Result = unknown> {
     this.#body = body
     this.#version = version
     this.#keepMs = keepMs
+    this.#onError = onError
     this.#schema = schema
     this.#type = { context, name, version, schema, keys: checkKeyOptions(options) }
   }
@@ -264,6 +276,15 @@ export class Saga<Input = unknown, Result = unknown> {
   }
 
   /**
+   * Retries the stuck runs, or restarts the compensated ones, and returns how many.
+   *
+   * Errors: `invalid` if a run lacks the step `from` or cannot be read. The other runs are retried first.
+   */
+  retryMany(options: RetrySagasOptions): Promise<number> {
+    return retryMany(this.#context, this.name, options)
+  }
+
+  /**
    * Starts a worker that runs the sagas of this version, including those that other processes left unfinished. The
    * worker's `close` waits for running steps. After the `timeoutMs` given to `close`, the steps are aborted and their
    * sagas are released to other workers; this does not count as an attempt.
@@ -317,6 +338,7 @@ export class Saga<Input = unknown, Result = unknown> {
       name: this.name,
       version: this.#version,
       keepMs: this.#keepMs,
+      onError: this.#onError,
       concurrency,
       perKey: this.#type.keys.perKey,
       replaysEachStep: replayEachStep,

@@ -127,7 +127,7 @@ test('ids of two UUIDs fit at any depth, and keys stay distinct and short enough
     expect(new Set(keys).size).toBe(16)
   }))
 
-test('start joins a transaction, other calls refuse one, and options of other libraries are named', () =>
+test('start joins a transaction, repairs refuse one, and options of other libraries are named', () =>
   inVirtualTime(async ({ start }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
@@ -143,8 +143,7 @@ test('start joins a transaction, other calls refuse one, and options of other li
       await saga.start(undefined, { id: 'a', tx })
       const options = { tx } as object
       const calls = [
-        run.send('go', 1, options),
-        run.cancel('no', options),
+        run.restart(options),
         run.retry(options),
         run.skip('go', 1, options),
         dure.reserve('r', () => {}, options),

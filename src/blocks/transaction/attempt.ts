@@ -280,7 +280,7 @@ export class Attempt implements Tx, Staging {
       else
         refuseArgument(
           'tx.confirm was given a result for an event or a scheduled run',
-          'only jobs have results: store it with tx.put',
+          'only jobs and steps have results: store it with tx.put',
         )
     }
   }
@@ -291,7 +291,7 @@ export class Attempt implements Tx, Staging {
   }
 
   committed(): void {
-    for (const { confirmed } of this.#confirmed) confirmed()
+    for (const { confirmed } of this.#confirmed) confirmed?.()
   }
 
   /** The events and jobs that this attempt confirms. */

@@ -25,7 +25,7 @@ export interface Tx {
   put<Value>(keyspace: Keyspace<Value>, key: string, value: NotInferred<Value>, options?: TxPutOptions): void
   delete<Value>(keyspace: Keyspace<Value>, key: string): void
   /**
-   * Marks an event, a job or a batch of jobs as done, atomically with the transaction's writes. If another process has claimed it in the
+   * Marks an event, a saga step, a job or a batch of jobs as done, atomically with the transaction's writes. If another process has claimed it in the
    * meantime, nothing is written and the transaction fails with `lease-lost`.
    *
    * ```ts
@@ -36,7 +36,7 @@ export interface Tx {
 }
 
 export interface ConfirmOptions {
-  /** The result of one job. It commits with the confirmation, so no crash loses it, and it replaces the handler's return value. */
+  /** The result of one job or step. It commits with the confirmation, so no crash loses it, and it replaces the handler's return value. */
   readonly result?: unknown
 }
 

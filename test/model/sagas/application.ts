@@ -1,5 +1,7 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
+import type { Tx } from '../../../src/blocks/transaction/tx.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/handler.ts'
@@ -9,6 +11,8 @@ import { type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
 import { addProgram, type History, type Run } from './history.ts'
 import { SagaCode } from './saga-code.ts'
+
+const REPAIRS_MAX = 4
 
 export const sagas: Feature<Setup, Operation> = {
   setup,
@@ -30,6 +34,7 @@ class SagasApplication implements Application<Operation> {
   readonly #history: History
   /** The latest run of each saga and id. */
   readonly #current = new Map<string, Run>()
+  #finishingSinceMs: number | undefined
 
   constructor(world: World, setup: Setup) {
     this.#world = world
@@ -56,21 +61,26 @@ class SagasApplication implements Application<Operation> {
       case 'start again':
         return this.#startRun(run.start)
       case 'cancel':
-        if (!(await run.handle.cancel())) return
-        this.#world.log(`${run.name} is cancelled`)
-        run.isCancelled = true
-        run.reply = follow(this.#world, run.name, run.handle.result())
-        return
+        return this.#cancel(run, operation.inTransaction)
       case 'retry':
-        return run.handle.retry()
+        return this.#retry(run, operation.options.from)
+      case 'retry many':
+        return this.#sagaOf(this.#world.observer, run.start.saga).retryMany({
+          ...operation.options,
+          state: 'stuck',
+        })
+      case 'restart':
+        return this.#restart(run)
       case 'send':
-        return this.#send(run, operation.options.idempotencyKey)
+        return this.#send(run, operation.options.idempotencyKey, operation.inTransaction)
     }
   }
 
   async finish(): Promise<string[]> {
+    this.#finishingSinceMs ??= Date.now()
     const open = this.#history.runs.filter(({ reply }) => isPending(reply))
     for (const run of open) if (!run.isDuplicate) await this.#send(run)
+    for (const run of open) if (!run.isDuplicate) await this.#repair(run)
     if (open.some(needsOperator)) {
       for (const name of ['child', 'order', 'trip']) {
         const saga = this.#sagaOf(this.#world.observer, name)
@@ -105,21 +115,78 @@ class SagasApplication implements Application<Operation> {
       instructions: [],
       actions: [],
       unsent: [],
+      messages: [],
+      repetitions: [],
+      repairs: 0,
       reply: {},
     }
     this.#history.runs.push(run)
     const started = await saga.start(addProgram(this.#history, run, run.name, start.program), options)
     this.#world.log(`${run.name} is ${started.isDuplicate ? 'a duplicate of' : 'started as'} ${run.address}`)
+    run.unsent.push(...run.messages)
     run.isDuplicate = started.isDuplicate
     run.reply = follow(this.#world, run.name, started.result())
     if (!run.isDuplicate) this.#current.set(run.address, run)
   }
 
-  async #send(run: Run, keyPrefix?: string): Promise<void> {
+  async #cancel(run: Run, inTransaction = false): Promise<void> {
+    // A cancellation in a transaction returns nothing, so it is used only where the run cannot complete first.
+    if (inTransaction && (await this.#isHeld(run)))
+      await this.#producerOf(run).transact((tx) => run.handle.cancel(undefined, { tx }))
+    else if (!(await run.handle.cancel())) return
+    this.#world.log(`${run.name} is cancelled`)
+    run.isCancelled = true
+    run.reply = follow(this.#world, run.name, run.handle.result())
+  }
+
+  async #retry(run: Run, step: string | undefined): Promise<void> {
+    const hasStep = (await run.handle.state())?.steps.some(({ name }) => name === step)
+    const from = hasStep && (await this.#isHeld(run)) ? step : undefined
+    const line = this.#world.log(`${run.name} is retried from ${from ?? 'its failure'}`)
+    if (!(await run.handle.retry({ from })) || from === undefined) return
+    run.repetitions.push(line)
+    run.unsent.push(...run.messages)
+  }
+
+  async #restart(run: Run): Promise<void> {
+    const line = this.#world.log(`${run.name} is restarted, if it is undone`)
+    if (run.reply.code !== 'undone' || !(await run.handle.restart())) return
+    run.repetitions.push(line)
+    run.unsent.push(...run.messages)
+    run.isCancelled = false
+    run.reply = follow(this.#world, run.name, run.handle.result())
+  }
+
+  /** Resumes a held run or its held children a few times, and then gives up. */
+  async #repair(run: Run): Promise<void> {
+    const child = this.#sagaOf(this.#world.observer, 'child')
+    const { steps = [] } = (await run.handle.state()) ?? {}
+    const isHeld = await this.#isHeld(run)
+    const hasCall = steps.some(
+      ({ name, state }) => state === 'waiting' && run.start.program[Number(name)]?.kind === 'child',
+    )
+    const mayHoldChild = hasCall && this.#history.setup.child.onError !== undefined
+    if (!isHeld && !(mayHoldChild && (await collect(child.list({ state: 'stuck' }))).length > 0)) return
+    // The waits of the final phase double, so a late repair would not end in time.
+    if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
+    else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
+    else await child.retryMany({ state: 'stuck' })
+  }
+
+  async #isHeld({ handle, isCancelled }: Run): Promise<boolean> {
+    if (this.#history.setup.parent.onError === undefined || isCancelled) return false
+    return (await handle.state())?.state === 'stuck'
+  }
+
+  #producerOf({ start }: Run): Dure {
+    return this.#world.producers[start.producer]!
+  }
+
+  async #send(run: Run, keyPrefix?: string, inTransaction = false): Promise<void> {
     const name = run.unsent.shift()
     if (name === undefined || !isPending(run.reply)) return
-    await run.handle.send(name, run.name, {
-      idempotencyKey: keyPrefix && `${keyPrefix} ${run.unsent.length}`,
-    })
+    const idempotencyKey = keyPrefix && `${keyPrefix} ${run.repetitions.length} ${run.unsent.length}`
+    const send = (tx?: Tx) => run.handle.send(name, run.name, { idempotencyKey, tx })
+    await (inTransaction ? this.#producerOf(run).transact(send) : send())
   }
 }

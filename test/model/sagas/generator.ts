@@ -1,6 +1,7 @@
 import fc from 'fast-check'
+import type { RetrySagasOptions } from '../../../src/blocks/saga/retry-many.ts'
 import type { SagaOptions, SagaWorkOptions, StartOptions } from '../../../src/blocks/saga/saga.ts'
-import type { SendOptions } from '../../../src/blocks/saga/saga-run.ts'
+import type { RetrySagaOptions, SendOptions } from '../../../src/blocks/saga/saga-run.ts'
 import type { JobsOptions, ReceiveOptions, StepOptions } from '../../../src/blocks/saga/steps.ts'
 import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
 import {
@@ -21,9 +22,11 @@ import { type Behaviour, behaviours } from '../harness/handler.ts'
 import { type JobBehaviour, oneKey, perKey, queueOptions, threeKeys, workOptions } from '../jobs/generator.ts'
 
 export const failAtOnce = () => 'fail' as const
+const hold = () => 'stuck' as const
 
 const sagaOptions = options<Omit<SagaOptions<number>, 'perKey'>>({
   version: [2],
+  onError: [hold],
   schema: [anySchema()],
   keepMs: [600_000, 600_000, 10 * DAY_MS],
   key: [oneKey, threeKeys],
@@ -46,8 +49,8 @@ export const setup = record({
 const undo = fc.option(options<Behaviour>({ ...behaviours, failures: [1] }, 5), { nil: undefined })
 
 const step = variant(6, 'step', {
-  /** A call to an idempotent service, or a transaction with the step's key. */
-  effect: fc.constantFrom('call', 'transaction'),
+  /** A call to an idempotent service, a transaction with the step's key, or one that confirms the step. */
+  effect: fc.constantFrom('call', 'transaction', 'confirmation'),
   behaviour: options<Behaviour>(behaviours, 3),
   undo,
   options: options<Omit<StepOptions<string>, 'undo'>>(
@@ -104,11 +107,21 @@ export const operation = fc.oneof(
     program: fc.array(instruction, { minLength: 1, maxLength: 3 }),
   }),
   variant(3, 'start again', { run: reference }),
-  variant(3, 'cancel', { run: reference }),
-  variant(1, 'retry', { run: reference }),
+  variant(3, 'cancel', { run: reference, inTransaction: fc.boolean() }),
+  variant(4, 'retry', {
+    run: reference,
+    options: options<Omit<RetrySagaOptions, keyof CallOptions>>({ from: ['0', '1', '0.1'] }),
+  }),
+  variant(1, 'retry many', {
+    run: reference,
+    // `from` and the state `undone` are the operations `retry` and `restart`, whose runs the history must know.
+    options: options<Omit<RetrySagasOptions, keyof RetrySagaOptions | 'state'>>({ key: ['b'], limit: [1] }),
+  }),
+  variant(3, 'restart', { run: reference }),
   variant(1, 'send', {
     run: reference,
-    options: options<Omit<SendOptions, keyof CallOptions>>({ idempotencyKey: ['once'] }),
+    inTransaction: fc.boolean(),
+    options: options<Omit<SendOptions, keyof CallOptions | 'tx'>>({ idempotencyKey: ['once'] }),
   }),
 )
 

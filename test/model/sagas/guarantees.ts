@@ -1,4 +1,4 @@
-import { deadLetter, skip } from '../harness/draw.ts'
+import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import { failAtOnce } from './generator.ts'
@@ -6,7 +6,7 @@ import type { Action, History, Run } from './history.ts'
 
 export const guarantees: Guarantees<History> = {
   *'after done, every effect has happened once, and the run has its own results'(history) {
-    for (const { name, reply, actions, isCancelled } of accepted(history)) {
+    for (const { name, reply, actions, isCancelled, repetitions } of accepted(history)) {
       if (!('value' in reply)) continue
       const results = reply.value as string[]
       if (isCancelled) yield `${name} was cancelled, and is done`
@@ -14,7 +14,10 @@ export const guarantees: Guarantees<History> = {
       for (const [at, action] of actions.entries()) {
         if (results[at] === 'rejected' && mayFail(history, action)) continue
         const count = history.effects.get(action.name) ?? 0
-        if (count !== 1) yield `${action.name} took effect ${count} times`
+        // Without an `undo`, the effect of each repetition stays. A retry also repeats a child that has failed.
+        const mayRepeat = repetitions.length > 0 || (history.setup.parent.onError && isInChild(action))
+        if (count !== 1 && !(count > 1 && ((mayRepeat && !action.undo) || outlivesKey(history, action))))
+          yield `${action.name} took effect ${count} times`
         if (results[at] !== action.name) yield `${action.name} returned ${results[at]}`
       }
     }
@@ -22,9 +25,14 @@ export const guarantees: Guarantees<History> = {
 
   *'after undone, no effect remains'(history) {
     for (const { reply, actions } of accepted(history))
-      for (const { name, undo } of actions)
-        if (reply.code === 'undone' && undo && history.effects.get(name))
-          yield `the effect of ${name} remains`
+      for (const action of actions)
+        if (
+          reply.code === 'undone' &&
+          action.undo &&
+          history.effects.get(action.name) &&
+          !outlivesKey(history, action)
+        )
+          yield `the effect of ${action.name} remains`
   },
 
   *'a run is compensated only if it fails or is cancelled, and never because of a deploy'(history) {
@@ -38,15 +46,30 @@ export const guarantees: Guarantees<History> = {
     }
   },
 
-  *'a compensation starts after the handlers of its step have stopped'({ actions, setup }) {
-    for (const { name, attempts, undo, instruction } of actions) {
+  *'a compensation starts after the handlers of its step have stopped'({ actions, setup, runs }) {
+    for (const action of actions) {
+      const { name, attempts, undo, instruction } = action
+      const { repetitions } = runs.find((run) => run.actions.includes(action))!
+      const repeatsFrom = setup.parent.onError && isInChild(action) ? 0 : (repetitions[0] ?? Infinity)
+      // A repeated step may start again once a compensation has succeeded.
+      const againFrom = Math.max(
+        repeatsFrom,
+        undo?.attempts.find(({ outcome }) => outcome !== 'throws')?.start ?? Infinity,
+      )
       const first = undo?.attempts[0]
       if (first === undefined) continue
       const graceMs = instruction.kind === 'jobs' ? setup.queueWork.graceMs : setup.work.graceMs
       if (runningAt(first, attempts.map(untilConfirmed), graceMs).length > 0)
         yield `${name} was still running`
-      if (attempts.some(({ start }) => start > first.start)) yield `${name} started afterwards`
+      if (attempts.some(({ start }) => start > first.start && start < againFrom))
+        yield `${name} started afterwards`
     }
+  },
+
+  *'with an onError that holds it, a run is compensated only if it is cancelled'(history) {
+    for (const { name, reply, isCancelled } of accepted(history))
+      if (history.setup.parent.onError && reply.code === 'undone' && !isCancelled)
+        yield `${name} was compensated`
   },
 
   *'a duplicate start runs nothing'({ runs }) {
@@ -54,6 +77,16 @@ export const guarantees: Guarantees<History> = {
       if (isDuplicate && actions.some(({ attempts }) => attempts.length > 0)) yield `${name} ran`
   },
 }
+
+/** Whether a held step had its effect in an aborted attempt, and was retried after that idempotency record had expired. */
+function outlivesKey({ setup }: History, { instruction, attempts }: Action): boolean {
+  if (instruction.kind !== 'step' || instruction.effect !== 'transaction') return false
+  const unknown = attempts.find((each) => each.outcome !== 'throws' && !hasSucceeded(each))
+  const mayBeHeld = (setup.parent.onError ?? setup.child.onError) !== undefined
+  return mayBeHeld && unknown !== undefined && attempts.at(-1)!.endMs >= unknown.endMs + DAY_MS
+}
+
+const isInChild = ({ name }: Action): boolean => name.split('/').length > 2
 
 const accepted = ({ runs }: History): Run[] => runs.filter(({ isDuplicate }) => !isDuplicate)
 

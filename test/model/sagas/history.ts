@@ -31,6 +31,12 @@ export interface Run {
   readonly actions: Action[]
   /** The names of the messages that it has yet to be sent. */
   readonly unsent: string[]
+  /** The names of all its messages, which a repetition needs again. */
+  readonly messages: string[]
+  /** The lines of the trace at which it was restarted, or retried from an earlier step. */
+  readonly repetitions: number[]
+  /** How many times the final phase has resumed it. */
+  repairs: number
   reply: Reply
   isDuplicate?: boolean
   isCancelled?: boolean
@@ -60,7 +66,7 @@ export function addProgram(
     if (instruction.kind === 'parallel')
       for (const [at, each] of instruction.program.entries()) add(each, `${path}.${at}`)
     if (instruction.kind === 'receive' && name === run.name)
-      run.unsent.push(instruction.options.sentAs ?? path.slice(name.length + 1))
+      run.messages.push(instruction.options.sentAs ?? path.slice(name.length + 1))
     if (instruction.kind !== 'step' && instruction.kind !== 'jobs') return
     const undo = instruction.undo && { name: `undo of ${path}`, behaviour: instruction.undo, attempts: [] }
     for (const [at, behaviour] of (instruction.kind === 'step'

@@ -106,20 +106,23 @@ export class SagaCode {
   }
 
   /** Applies or reverses the effects of actions, as the guide recommends. */
-  async #change(actions: readonly Action[], { key }: Step, change: 1 | -1): Promise<string> {
+  async #change(actions: readonly Action[], step: Step, change: 1 | -1): Promise<string> {
     const { dure } = this.#process
     const stored = actions.filter(({ instruction, behaviour }) =>
-      instruction.kind === 'step' ? instruction.effect === 'transaction' : behaviour.confirms,
+      instruction.kind === 'step' ? instruction.effect !== 'call' : behaviour.confirms,
     )
     for (const action of actions)
       if (!stored.includes(action)) this.#history.effects.set(action.name, Math.max(0, change))
     if (stored.length === 0) return actions[0]!.name
+    const { instruction } = actions[0]!
+    const confirms = instruction.kind === 'step' && instruction.effect === 'confirmation'
     return dure.transact(
       async (tx) => {
         for (const { name } of stored) await addEffect(dure, tx, name, change)
+        if (confirms) tx.confirm(step, { result: actions[0]!.name })
         return actions[0]!.name
       },
-      { idempotencyKey: key },
+      confirms ? {} : { idempotencyKey: step.key },
     )
   }
 }

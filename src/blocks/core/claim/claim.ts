@@ -26,9 +26,11 @@ export interface Claim {
  */
 export interface Confirmation {
   readonly operations: readonly Operation[]
+  /** Rows that must be unchanged, besides those of the claim. */
+  readonly conditions?: readonly Comparison[]
   /** Called when the operations have been committed. */
-  readonly confirmed: () => void
-  /** Returns a confirmation that also stores this result, which is serialized at the call. Only jobs have results. */
+  readonly confirmed?: () => void
+  /** Returns a confirmation that also stores this result, which is serialized at the call. For jobs and steps. */
   readonly withResult?: (result: unknown) => Confirmation
   /**
    * Called just before a commit that requires this claim, and throws if the claim has ended. It is needed for claims
@@ -44,7 +46,8 @@ interface ClaimState {
    * The keys and versions of the rows that represent the claim. The claim is held as long as these rows are unchanged.
    */
   readonly rows: readonly Comparison[]
-  readonly confirmation: Confirmation | undefined
+  /** A function is called by each `tx.confirm`. */
+  readonly confirmation: Confirmation | (() => Confirmation) | undefined
 }
 
 /** Returns the internal state of a claim, or undefined for a value that `claimOf` did not create. */
@@ -77,7 +80,7 @@ export function claimOf(
   store: KeyValueStore,
   rows: readonly Comparison[],
   signal: AbortSignal | (() => AbortSignal),
-  confirmation?: Confirmation,
+  confirmation?: ClaimState['confirmation'],
 ): Claim {
   const token = Math.max(...rows.map(({ version }) => version))
   const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
@@ -94,11 +97,13 @@ export function confirmationOf(
   store: KeyValueStore,
 ): Confirmation & { readonly comparisons: readonly Comparison[] } {
   const comparisons = comparisonsOf([claim], store, 'the argument of tx.confirm')
-  const confirmation = stateOf(claim)?.confirmation
-  if (confirmation !== undefined) return { ...confirmation, comparisons }
+  const found = stateOf(claim)?.confirmation
+  const confirmation = typeof found === 'function' ? found() : found
+  if (confirmation !== undefined)
+    return { ...confirmation, comparisons: comparisons.concat(confirmation.conditions ?? []) }
   throw new DureError(
     'invalid',
-    'tx.confirm was given a lock or a leadership: pass the job or the event that the handler received',
+    'tx.confirm was given a lock or a leadership: pass the job, step or event that the handler received',
   )
 }
 
@@ -115,7 +120,10 @@ export async function commitHolding<Result extends Pick<CommitResult, 'committed
   commit: () => Promise<Result>,
   isFinal = true,
 ): Promise<Result> {
-  const waiting = claims.map((claim) => stateOf(claim)?.confirmation?.beforeCommit?.())
+  const waiting = claims.map((claim) => {
+    const found = stateOf(claim)?.confirmation
+    return typeof found === 'function' ? undefined : found?.beforeCommit?.()
+  })
   let isSettled = false
   try {
     const result = await commit()

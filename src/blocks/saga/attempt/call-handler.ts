@@ -11,6 +11,7 @@ import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import type { ClaimedSaga, Journal } from '../storage/journal.ts'
 import type { Failure } from '../storage/saga-rows.ts'
+import type { StepConfirmation } from './step-confirmation.ts'
 import type { StepKeys } from './step-keys.ts'
 
 /** The default timeout of one attempt of a step or its compensation. */
@@ -18,6 +19,7 @@ export const TIMEOUT_MS = 30_000
 
 interface Call {
   readonly keys: StepKeys
+  readonly confirmation: StepConfirmation
   readonly attempt: number
   readonly timeoutMs: number
   /** Aborts the attempt early. The attempt is also aborted when the worker loses its claim on the saga. */
@@ -85,12 +87,12 @@ async function callWithTimeout<Result>(
   context: BlockContext,
   claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
-  { keys, attempt, timeoutMs, signal }: Call,
+  { keys, confirmation, attempt, timeoutMs, signal }: Call,
 ): Promise<Called<Result>> {
   const { store, runtime } = context
   const { key, undoKey } = keys
   const controller = new AbortController()
-  const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal), {
+  const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal, confirmation.create), {
     key,
     undoKey,
     attempt,
@@ -128,6 +130,7 @@ async function callWithTimeout<Result>(
     return { error, step }
   } finally {
     end()
+    confirmation.close()
     for (const source of sources) source.removeEventListener('abort', abort)
   }
 }
@@ -167,6 +170,19 @@ export function logRetry(
   logOf(context).warn(
     { event: `${what}-retrying`, where, step: name, attempt, err: error },
     `${where}: attempt ${attempt} of the ${what === 'undo' ? 'compensation of' : 'step'} ${name} failed, retrying with backoff: ${errorText(error)}`,
+  )
+}
+
+export function logAfterConfirmation(
+  context: BlockContext,
+  { saga, id }: ClaimedSaga,
+  step: string,
+  err: unknown,
+): void {
+  const where = `saga ${saga}/${id}`
+  logOf(context).warn(
+    { event: 'handler-error', where, step, err },
+    `${where}: the step ${step} is confirmed and will not be retried, but its handler failed: ${errorText(err)}`,
   )
 }
 

@@ -53,8 +53,9 @@ export async function compensateChild(
     const from = await store.cursor()
     const stored = await store.get(key)
     if (!stored.exists) return
-    const { phase, dueAt, stuck } = readRun(stored, name)
-    if (phase === 'undone') return
+    const { phase, dueAt, stuck, parent } = readRun(stored, name)
+    // Before a step is repeated, its child must have reported its end, or that would pass for the end of the next one.
+    if (phase === 'undone' && (parent === undefined || journal.run.phase === 'undoing')) return
     const isSuspended = dueAt > runtime.clock.wallMs() + WAIT_MS
     if (isSuspended || runtime.clock.monotonicMs() >= untilMs) {
       const message = `${name} is not compensated yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`

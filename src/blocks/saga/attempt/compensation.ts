@@ -2,9 +2,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import type { StepRecord } from '../storage/saga-rows.ts'
-import { callHandler, failureOf, logRetry, stepSpan } from './call-handler.ts'
+import { isRepeated, type StepRecord } from '../storage/saga-rows.ts'
+import { callHandler, failureOf, logAfterConfirmation, logRetry, stepSpan } from './call-handler.ts'
 import { ChildNotCompensated } from './compensate-child.ts'
+import { StepConfirmation } from './step-confirmation.ts'
 import { StepKeys } from './step-keys.ts'
 
 export interface Compensation {
@@ -17,12 +18,17 @@ export type CompensationOutcome =
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
   | { readonly kind: 'stuck'; readonly step: string; readonly reason: string; readonly error?: unknown }
 
+/** Whether only the steps that `retry({ from })` repeats are being compensated. */
+export const isRewinding = ({ run }: Journal): boolean =>
+  run.phase === 'running' && run.repair?.fromOrder !== undefined
+
 const isOpenChild = ({ child, end }: StepRecord): boolean => child !== undefined && end === undefined
 
 /** Returns the steps that still need compensation: child sagas that may still be running, and then the latest first. */
 export const stepsToCompensate = (journal: Journal): readonly (readonly [string, StepRecord])[] =>
   [...journal.steps]
     .filter(([, { undo }]) => undo === 'asked')
+    .filter(([, record]) => !isRewinding(journal) || isRepeated(journal, record))
     .sort(
       ([, left], [, right]) =>
         Number(isOpenChild(right)) - Number(isOpenChild(left)) || right.order - left.order,
@@ -46,9 +52,19 @@ export async function compensateSteps(
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
     const keys = new StepKeys(journal, name, 'undo')
     const span = stepSpan('undo', saga, id, name)
-    const call = { keys, attempt: count + 1, timeoutMs: undo.timeoutMs, span, trace: journal.run.trace }
+    const confirmation = new StepConfirmation(journal, name, () => ({ ...record, undo: 'done' }))
+    const call = {
+      keys,
+      confirmation,
+      attempt: count + 1,
+      timeoutMs: undo.timeoutMs,
+      span,
+      trace: journal.run.trace,
+    }
     const called = await callHandler(context, journal.claimed, undo.run, call)
-    if ('result' in called) {
+    const isConfirmed = confirmation.isRequested && (await journal.fence(name, record)).undo === 'done'
+    if (isConfirmed && 'error' in called) logAfterConfirmation(context, journal.claimed, name, called.error)
+    if ('result' in called || isConfirmed) {
       await journal.write(name, { ...record, undo: 'done' })
       if (!journal.run.scopesUndo) await journal.writeRun({ ...journal.run, scopesUndo: true })
       continue

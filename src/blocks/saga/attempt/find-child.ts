@@ -2,10 +2,17 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
-import { childId, identityOf, type Parent, readRun, rowKey } from '../storage/saga-rows.ts'
+import { childId, identityOf, type Parent, readRun, roundOf, rowKey } from '../storage/saga-rows.ts'
 
-export function parentOf({ claimed: { saga, id }, run }: Journal, step: string): Parent {
-  return { saga, id, identity: identityOf(run), step, generation: run.generation }
+export function parentOf({ claimed: { saga, id }, run, steps }: Journal, step: string): Parent {
+  return {
+    saga,
+    id,
+    identity: identityOf(run),
+    step,
+    generation: run.generation,
+    round: roundOf({ run, steps }, step),
+  }
 }
 
 /**

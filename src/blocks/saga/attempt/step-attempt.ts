@@ -5,9 +5,21 @@ import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { encodeResult, type Journal } from '../storage/journal.ts'
 import type { StepEnd, StepRecord } from '../storage/saga-rows.ts'
-import { callHandler, describeCall, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
+import {
+  callHandler,
+  describeCall,
+  failureOf,
+  logAfterConfirmation,
+  logRetry,
+  stepSpan,
+  TIMEOUT_MS,
+} from './call-handler.ts'
+import { StepConfirmation } from './step-confirmation.ts'
 import { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
+
+/** What a handler returned, or undefined if that cannot be stored. */
+type Outcome = StepEnd | undefined
 
 export interface Attempt {
   readonly name: string
@@ -40,7 +52,25 @@ export async function attemptStep(
   const where = `saga ${saga}/${id}`
   const keys = new StepKeys(journal, name, 'step')
   const span = stepSpan('step', saga, id, name)
-  const call = { keys, attempt: failures + 1, timeoutMs, signal, span, trace: journal.run.trace }
+  const ended = (end: StepEnd): StepRecord => ({
+    ...rest,
+    ...(failures > 0 && { failures }),
+    end,
+    endedAt: clock.wallMs(),
+  })
+  const confirmation = new StepConfirmation(journal, name, (result) => ({
+    ...ended({ result: encodeResult(result, `the result of the step ${name}`) }),
+    isConfirmed: true,
+  }))
+  const call = {
+    keys,
+    confirmation,
+    attempt: failures + 1,
+    timeoutMs,
+    signal,
+    span,
+    trace: journal.run.trace,
+  }
   const logFailure = (err: unknown): StepEnd => {
     const failed = failureOf(context, err)
     const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
@@ -52,22 +82,24 @@ export async function attemptStep(
   }
   // Encodes the handler's return value for the journal. A value that cannot be stored fails the step without a retry.
   // The handler may have had its side effect, so the step is still compensated.
-  const store = async (returned: unknown): Promise<StepEnd> => {
+  let unstorable: unknown
+  const store = async (returned: unknown): Promise<Outcome> => {
     try {
       const result = encodeResult(returned, `the result of the step ${name}`)
       const decoded = schema === undefined ? result : await decode(result, schema)
       warnIfTypeChanges(context, { saga, step: name, returned, decoded })
       return result === undefined ? {} : { result }
     } catch (error) {
-      return logFailure(error)
+      unstorable = error
+      return undefined
     }
   }
-  const handle = (step: Step, expose?: (value: unknown) => void): StepEnd | Promise<StepEnd> =>
+  const handle = (step: Step, expose?: (value: unknown) => void): Outcome | Promise<Outcome> =>
     whenReturned(run(step), (returned) => {
       expose?.(returned)
       return store(returned)
     })
-  const wrapped = (step: Step): StepEnd | Promise<StepEnd> =>
+  const wrapped = (step: Step): Outcome | Promise<Outcome> =>
     callAround(context, describeCall('step', journal, name, call.attempt), {
       run: (expose) => handle(step, expose),
       claims: [step],
@@ -78,15 +110,22 @@ export async function attemptStep(
     (step) => enter(step, () => (isInternal ? handle(step) : wrapped(step))),
     call,
   )
+  const confirmed = confirmation.isRequested ? (await journal.fence(name, record)).end : undefined
   if ('result' in called) {
-    const keyUses = isFirst ? keys.uses : undefined
-    return {
-      ...rest,
-      ...(failures > 0 && { failures }),
-      keyUses,
-      end: called.result,
-      endedAt: clock.wallMs(),
-    }
+    const returned = called.result
+    const isLate = confirmed && !('result' in confirmed) && (returned === undefined || 'result' in returned)
+    if (isLate)
+      logOf(context).warnOnce(
+        { event: 'result-not-confirmed', where, step: name },
+        `${where}: the step ${name} returned a result after tx.confirm(step), and a crash between the two would lose it: use tx.confirm(step, { result })`,
+        `result-not-confirmed saga ${saga}`,
+      )
+    const end = (isLate && returned) || confirmed || returned || logFailure(unstorable)
+    return { ...ended(end), keyUses: isFirst ? keys.uses : undefined }
+  }
+  if (confirmed !== undefined) {
+    logAfterConfirmation(context, journal.claimed, name, called.error)
+    return ended(confirmed)
   }
   const { error, step } = called
   journal.claimed.signal.throwIfAborted()

@@ -25,7 +25,7 @@ export class StepKeys implements KeyScope {
     this.#journal = journal
     this.#name = name
     this.isUndo = phase === 'undo'
-    this.key = stepKey(journal.claimed.saga, journal.claimed.id, name, journal.run.generation)
+    this.key = stepKey(journal.claimed.saga, journal.claimed.id, name, journal)
     this.undoKey = fitKey(`undo:${this.key}`)
   }
 
@@ -54,7 +54,7 @@ export class StepKeys implements KeyScope {
   find(target: string, id: string): string {
     const { run, steps, claimed } = this.#journal
     const hasUsed = ([name, { keyUses }]: readonly [string, StepRecord]): boolean =>
-      keyUses?.includes(target + id) ?? id.includes(stepKey(claimed.saga, claimed.id, name, run.generation))
+      keyUses?.includes(target + id) ?? id.includes(stepKey(claimed.saga, claimed.id, name, this.#journal))
     const isOfOtherStep = run.isIdReused && [...steps].some(hasUsed)
     if (this.#ownKeyIn(id) === undefined && !isOfOtherStep) return this.#outer?.find(target, id) ?? id
     return this.#uses.get(target + id) ?? this.#inRun(id)

@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import { errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { toJson } from '../../../foundation/json/to-json.ts'
@@ -16,10 +17,19 @@ export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): 
   return schema === undefined ? (value as Value) : readBySchema(schema, value)
 }
 
-const stepFailures = new WeakSet<object>()
+export const CAUSES_MAX = 5
+const stepFailures = new WeakMap<object, string>()
 
 /** Whether the error is a step's stored failure, as thrown by `resultOf`. Every replay throws such an error again. */
 export const isStepFailure = (error: unknown): boolean => stepFailures.has(error as object)
+
+/** Returns the steps whose failures are this error, its causes, or the members of an `AggregateError`. */
+export function failedStepsIn(error: unknown, depth = 0): string[] {
+  if (isStepFailure(error)) return [stepFailures.get(error as object)!]
+  if (!types.isNativeError(error) || depth === CAUSES_MAX) return []
+  const members: unknown[] = error instanceof AggregateError ? error.errors : []
+  return [error.cause, ...members].flatMap((each) => failedStepsIn(each, depth + 1))
+}
 
 /** Returns the stored result of a step, or throws its stored failure. */
 export async function resultOf<Result>(
@@ -35,7 +45,7 @@ export async function resultOf<Result>(
       failed.code === 'not-acquired'
         ? new DureError('not-acquired', failed.message, details && { cause })
         : new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
-    stepFailures.add(error)
+    stepFailures.set(error, name)
     throw error
   }
   try {

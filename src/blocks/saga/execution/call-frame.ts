@@ -6,6 +6,8 @@ export interface Race {
   winner: string | undefined
   /** The time at which an earlier run of the saga decided this race, if one did. */
   readonly decidedAtMs: number | undefined
+  /** The lowest `order` of the steps that its branches have called. */
+  firstOrder?: number
 }
 
 export interface Branch {

@@ -1,10 +1,8 @@
 import { types } from 'node:util'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { isStepFailure } from '../attempt/step-result.ts'
+import { CAUSES_MAX, isStepFailure } from '../attempt/step-result.ts'
 import type { Journal } from '../storage/journal.ts'
-
-const CAUSES_MAX = 5
 
 /** An error in code that an earlier run got past, or a stored value that the code cannot read. */
 export interface ReplayFailure {

@@ -28,6 +28,8 @@ const REJECTIONS_MAX = 100
 export class StepCalls {
   readonly locks: BodyLocks
   readonly branches: BranchActivity
+  /** The steps that have thrown since the function last called a step. */
+  readonly rejected: string[] = []
   readonly #context: BlockContext
   readonly #where: string
   readonly #pending = new Set<PendingCall>()
@@ -164,6 +166,7 @@ export class StepCalls {
   #reject(call: PendingCall, error: unknown): void {
     if (!this.#pending.delete(call)) return
     this.#endLateAwaits ??= allowLateAwaits(this)
+    this.rejected.push(call.name)
     call.reject(error)
     if (this.#hasEnded) this.#endLateAwaitsSoon()
   }
@@ -180,7 +183,7 @@ export class StepCalls {
 const interrupted = (name: string, cause: unknown): DureError =>
   new DureError(
     'aborted',
-    `the step ${name} was aborted, because the saga is being compensated: ${errorText(cause)}`,
+    `the step ${name} was aborted, because the saga has failed or was cancelled: ${errorText(cause)}`,
     { cause },
   )
 

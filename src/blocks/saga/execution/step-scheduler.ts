@@ -67,6 +67,10 @@ export class StepScheduler {
   readonly compensations = new Map<string, Compensation | undefined>()
   /** The error that stopped this replay, if the saga is to be retried later instead of compensated. */
   replayFailure: ReplayFailure | undefined
+  /** The steps whose attempts were aborted because the saga failed. */
+  readonly aborted = new Map<string, StepRecord>()
+  /** The steps that threw, after which the function went on to another step. */
+  readonly handledFailures = new Set<string>()
   #order: number
   /** Whether this run has begun or continued a step, instead of only replaying it. */
   #hasAdvanced = false
@@ -223,7 +227,12 @@ export class StepScheduler {
     if (undo !== undefined && this.#replayed?.delete(name) && this.#replayed.size === 0) {
       this.#isReplayed.resolve()
     }
-    return this.journal.steps.get(name)
+    const existing = this.journal.steps.get(name)
+    if (frame.handler === undefined && !this.inFlight.signal.aborted)
+      for (const failed of this.calls.rejected.splice(0)) this.handledFailures.add(failed)
+    for (const { race } of withOuter(frame.branch))
+      race.firstOrder = Math.min(race.firstOrder ?? Infinity, existing?.order ?? this.#order)
+    return existing
   }
 
   /** Stores the fields that must be durable before the step begins, unless an earlier run has stored them. */
@@ -240,6 +249,7 @@ export class StepScheduler {
       ...fields,
       ...(existing ?? {
         order: this.#order++,
+        round: this.journal.run.round,
         beganAt: this.nowMs(),
         ...(inside && { inside }),
         ...(locks.length > 0 && { locks }),

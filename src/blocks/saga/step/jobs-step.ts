@@ -10,7 +10,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
-import type { NewJob } from '../../queue/new-jobs.ts'
+import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { participantOf } from '../../transaction/participant.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
@@ -21,6 +21,7 @@ import {
   callbackOf,
   closeFanOut,
   type FanOutId,
+  fanOutId,
   IndexSet,
   type JobEnd,
   jobIdOf,
@@ -28,6 +29,7 @@ import {
   readOutcomes,
   readState,
   sourceKey,
+  storedOutcomes,
   tokenPrefix,
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
@@ -97,9 +99,11 @@ export function jobsStep(
     if (!scheduler.journal.steps.has(name)) checkJobs(scheduler, { name, queue, inputs, options })
     const source = participantOf(queue, 'queue', 'steps.jobs') as JobSource
     const compensate = async (step: Step): Promise<void> => {
-      const { jobs } = scheduler.journal.steps.get(name)!
+      const { jobs, end = {} } = scheduler.journal.steps.get(name)!
       if (jobs !== undefined)
         await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
+      if (jobs !== undefined && 'failed' in end)
+        await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), false)
       await wrapUndo(scheduler, name, undo)?.(step)
     }
     const existing = scheduler.register(call, compensationOf({ undo: compensate }))
@@ -108,15 +112,22 @@ export function jobsStep(
     if (scheduler.isReplayOnly) return never()
     const record = await addJobs(scheduler, call, source, { inputs, options, existing })
     const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => {
-      if (data !== record.jobs!.token) throw new Error('it reports the jobs of an earlier saga with this id')
+      if (data !== fanOutOf(scheduler, record.jobs!).token)
+        throw new Error('it reports the jobs of an earlier saga with this id')
       return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
     })
     const ended = scheduler.journal.steps.get(name)!
     // Delete the rows that tracked the jobs, in the background. The worker keeps its claim on the saga until they are
-    // gone. If it crashes first, they are removed when the saga itself is deleted.
-    void withStore(scheduler, () =>
-      closeFanOut(scheduler.context.store, fanOutOf(scheduler, ended.jobs!), ended.jobs!.outcomes === 'rows'),
-    )
+    // gone. If it crashes first, they are removed when the saga itself is deleted. A failed step keeps them for
+    // `run.retry`, until it is compensated.
+    if (!('failed' in end))
+      void withStore(scheduler, () =>
+        closeFanOut(
+          scheduler.context.store,
+          fanOutOf(scheduler, ended.jobs!),
+          ended.jobs!.outcomes === 'rows',
+        ),
+      )
     return resultsOf(scheduler, ended, await scheduler.decode(call, end))
   })
 }
@@ -146,11 +157,8 @@ function checkJobs({ context }: StepScheduler, { name, queue, inputs, options }:
     refuseArgument(`undo of the step ${name} is ${described(undo)}`, 'pass a function')
 }
 
-const fanOutOf = ({ journal: { claimed } }: StepScheduler, { token }: JobsRecord): FanOutId => ({
-  saga: claimed.saga,
-  id: claimed.id,
-  token,
-})
+const fanOutOf = ({ journal: { claimed } }: StepScheduler, jobs: JobsRecord): FanOutId =>
+  fanOutId(claimed, jobs)
 
 /**
  * Makes a store request, and retries transient errors. Any other error ends this run of the saga, and is not thrown
@@ -206,28 +214,50 @@ async function addJobs(
   if (created.status === 'rejected') throw created.reason
   const fields = { jobs, undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   let record = await scheduler.begin(call, existing, fields)
+  const succeeded = jobs.retries
+    ? await withStore(scheduler, () => storedOutcomes(context.store, fanOut))
+    : []
+  // A job that is added again replaces its dead letter and its earlier outcome.
+  const replaced = jobs.retries ? (['dead', 'end'] as const) : []
+  const left = created.value.flatMap(({ id, operations }, at) => {
+    const removals = replaced.map(
+      (part): Operation => ({ kind: 'delete', key: queueKey(jobs.queue, part, id) }),
+    )
+    return succeeded[first + at] ? [] : [{ index: first + at, operations: [...operations, ...removals] }]
+  })
   while (jobs.added < jobs.count) {
     await scheduler.mayBegin(call)
-    const next: readonly NewJob[] = created.value.slice(
-      jobs.added - first,
-      jobs.added - first + limits.commitOperationsMax,
-    )
-    const batch = next.slice(0, countThatFits(next, OWN_OPERATIONS))
+    const batch = left.splice(0, countThatFits(left.slice(0, limits.commitOperationsMax), OWN_OPERATIONS))
     const operations = withoutRepeats(batch.flatMap((job) => job.operations))
-    if (jobs.added === 0) operations.push(...openFanOut(scheduler, name, jobs))
-    jobs = { ...jobs, added: jobs.added + batch.length }
+    if (jobs.added === 0) operations.push(...openFanOut(scheduler, name, jobs, succeeded))
+    jobs = { ...jobs, added: left[0]?.index ?? jobs.count }
     record = { ...record, jobs }
     await scheduler.write(() => journal.write(name, record, operations))
   }
   return record
 }
 
-function openFanOut(scheduler: StepScheduler, step: string, jobs: JobsRecord): Operation[] {
+function openFanOut(
+  scheduler: StepScheduler,
+  step: string,
+  jobs: JobsRecord,
+  succeeded: readonly JobEnd[],
+): Operation[] {
   const fanOut = fanOutOf(scheduler, jobs)
   const { queue, count, allSettled } = jobs
   const { generation = 0 } = scheduler.journal.run
+  const indexes = Object.keys(succeeded).map(Number)
+  const collected = new IndexSet({ collected: '', count })
+  for (const index of indexes) collected.add(index)
   return [
-    putState(fanOut, { step, generation, count, allSettled, collected: '', collectedCount: 0 }),
+    putState(fanOut, {
+      step,
+      generation,
+      count,
+      allSettled,
+      collected: collected.encode(),
+      collectedCount: indexes.length,
+    }),
     { kind: 'put', key: sourceKey(fanOut.saga, queue), value: utf8('{}') },
   ]
 }

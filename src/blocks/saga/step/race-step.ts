@@ -78,7 +78,12 @@ async function decide(
   })
   if (scheduler.skipsAdded) return
   const endedAt = scheduler.nowMs()
-  const ended = { end: { result: race.winner }, endedAt, occurredAt: scheduler.timeline.clockMs || endedAt }
+  const ended = {
+    end: { result: race.winner },
+    firstOrder: race.firstOrder,
+    endedAt,
+    occurredAt: scheduler.timeline.clockMs || endedAt,
+  }
   scheduler.timeline.decided(!isRacing(call.frame.branch))
   scheduler.calls.locks.releaseAbandoned()
   await scheduler.begin(call, undefined, scheduler.completions.ranked(call, ended))

@@ -24,6 +24,12 @@ export function runStep<Result>(
       checkStep(scheduler.context, name, run, provided)
     const undo = wrapUndo(scheduler, name, options.undo)
     const existing = scheduler.register(call, compensationOf({ ...options, undo }))
+    if (existing?.isConfirmed && !scheduler.isReplayOnly) {
+      // The previous worker died before the function got this result, so other steps may have returned first.
+      const ranked = scheduler.completions.ranked(call, { ...existing, isConfirmed: undefined })
+      await scheduler.write(() => scheduler.journal.write(name, ranked))
+      return scheduler.result(call, ranked, options.schema)
+    }
     if (existing?.end !== undefined) return scheduler.result(call, existing, options.schema)
     let record = await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
     while (record.end === undefined) {
@@ -87,7 +93,10 @@ async function attemptAndStore(
     const attempted = await scheduler.timeline.whileRunning(lagMs ?? 0, () =>
       attemptStep(scheduler.context, scheduler.journal, attempt),
     )
-    if (attempted === undefined) return before
+    if (attempted === undefined) {
+      scheduler.aborted.set(name, before)
+      return before
+    }
     const next = scheduler.completions.ranked(call, attempted)
     await scheduler.timeline.whileWriting(() => scheduler.journal.write(name, next))
     if (scheduler.isStepwise) scheduler.inFlight.stop()

@@ -9,7 +9,14 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { deleteRows } from './delete-rows.ts'
-import { type Failure, type RunRecord, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
+import {
+  type Failure,
+  type JobsRecord,
+  type RunRecord,
+  readRecord,
+  rowKey,
+  type StepEnd,
+} from './saga-rows.ts'
 
 // Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
 // outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
@@ -43,7 +50,7 @@ export type JobEnd = StepEnd & { readonly lost?: string }
 export type IndexedEnd = readonly [index: number, end: JobEnd]
 
 const stateKey = ({ saga, id, token }: FanOutId): Uint8Array => rowKey(saga, 'fan', id, `a${token}`)
-const outcomesKey = ({ saga, id, token }: FanOutId, first = ''): Uint8Array =>
+const outcomesKey = ({ saga, id, token }: FanOutId, first: string): Uint8Array =>
   rowKey(saga, 'fan', id, `b${token}\0${first}`)
 
 /** The start of all tokens of a run, by which `purge` finds its jobs. Empty if an earlier release started the run. */
@@ -51,7 +58,26 @@ export const tokenPrefix = ({ runId }: RunRecord): string => runId?.padStart(11,
 
 export const jobIdPrefix = (token: string): string => `saga-${token}`
 
-export const jobIdOf = ({ token }: FanOutId, index: number | ''): string => `${jobIdPrefix(token)}-${index}`
+/** Each retry of a step has its own token, so that a delayed outcome of an earlier try does not count. */
+export const fanOutId = (
+  { saga, id }: Omit<FanOutId, 'token'>,
+  { token, retries }: JobsRecord,
+): FanOutId => ({
+  saga,
+  id,
+  token: retries === undefined ? token : `${token}.${retries}`,
+})
+
+/** The retries of a step share the ids of their jobs, and the outcomes of those that have succeeded. */
+const firstToken = ({ token }: FanOutId): string => token.split('.')[0]!
+
+const outcomesRange = (fanOut: FanOutId): KeyRange => ({
+  from: rowKey(fanOut.saga, 'fan', fanOut.id, `b${firstToken(fanOut)}`),
+  to: rowKey(fanOut.saga, 'fan', fanOut.id, `b${firstToken(fanOut)}/`),
+})
+
+export const jobIdOf = (fanOut: FanOutId, index: number | ''): string =>
+  `${jobIdPrefix(firstToken(fanOut))}-${index}`
 
 /**
  * Each job that `steps.jobs` adds carries a callback string, which identifies the step that gets its outcome. Returns
@@ -103,18 +129,24 @@ export async function readState(
   return { state, row: { key, version: stored.version } }
 }
 
-/** Returns the outcomes of all jobs, in the order of their inputs. */
-export async function readOutcomes(store: KeyValueStore, fanOut: FanOutId, count: number): Promise<JobEnd[]> {
+/** Returns the outcomes so far, as a sparse array by index. Failures are stored only with `allSettled`. */
+export async function storedOutcomes(store: KeyValueStore, fanOut: FanOutId): Promise<JobEnd[]> {
   const what = `the job results of ${fanOut.saga}/${fanOut.id}`
   const all: JobEnd[] = []
-  let found = 0
-  for await (const row of store.range(prefixRange(outcomesKey(fanOut)))) {
+  for await (const row of store.range(outcomesRange(fanOut))) {
     const { ends } = readRecord<{ readonly ends: readonly IndexedEnd[] }>(row, what, ({ ends }) =>
       Array.isArray(ends),
     )
     for (const [index, end] of ends) all[index] = end
-    found += ends.length
   }
+  return all
+}
+
+/** Returns the outcomes of all jobs, in the order of their inputs. */
+export async function readOutcomes(store: KeyValueStore, fanOut: FanOutId, count: number): Promise<JobEnd[]> {
+  const what = `the job results of ${fanOut.saga}/${fanOut.id}`
+  const all = await storedOutcomes(store, fanOut)
+  const found = Object.keys(all).length
   if (found === count) return all
   throw new DureError('corrupt', `${what} cannot be read: ${found} of ${count} are stored`)
 }
@@ -129,7 +161,7 @@ export async function closeFanOut(
   keepsOutcomes: boolean,
 ): Promise<void> {
   await store.delete(stateKey(fanOut))
-  if (!keepsOutcomes) await deleteRows(store, prefixRange(outcomesKey(fanOut)), [])
+  if (!keepsOutcomes) await deleteRows(store, outcomesRange(fanOut), [])
 }
 
 /**

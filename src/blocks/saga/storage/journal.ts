@@ -14,6 +14,7 @@ import { deleteRows } from './delete-rows.ts'
 import { deleteFanOuts } from './fan-out.ts'
 import {
   emptyInbox,
+  endMessage,
   type Inbox,
   type Message,
   putInbox,
@@ -28,6 +29,7 @@ import {
   DATA_BYTES_MAX,
   enqueueSaga,
   logRange,
+  REPAIR_MARKER,
   type RunRecord,
   readRun,
   readStep,
@@ -150,7 +152,7 @@ export class Journal {
       const name = stepOf(key)
       // The values are copied, because a cached slice would keep the store's whole response in memory.
       if (name === '') journal.input = new Uint8Array(value)
-      else journal.#load(name, { value: new Uint8Array(value), version })
+      else if (name !== REPAIR_MARKER) journal.#load(name, { value: new Uint8Array(value), version })
     }
     if (used!.exists && !record.isIdReused && journal.steps.size === 0)
       await journal.writeRun({ ...journal.run, isIdReused: true })
@@ -209,6 +211,46 @@ export class Journal {
     const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }, ...more])
     this.#rows.set(name, { value, version: version! })
     this.steps.set(name, record)
+  }
+
+  /** Returns the write of a step's record and its condition, for a transaction of the application. */
+  prepareWrite(name: string, record: StepRecord): { readonly row: Comparison; readonly put: Operation } {
+    const row = this.#stepRow(name)
+    return { row, put: { kind: 'put', key: row.key, value: encode(record) } }
+  }
+
+  /**
+   * Returns the record that a write from `prepareWrite` has stored. If none has committed, it stores `record`, so that
+   * none can commit later.
+   */
+  fence(name: string, record: StepRecord): Promise<StepRecord> {
+    const { store } = this.#context
+    const { claim } = this.claimed
+    const { row, put } = this.prepareWrite(name, record)
+    return this.withRetries(async () => {
+      let stored = await store.get(row.key)
+      if (stored.version === row.version) {
+        await store.commit({ comparisons: [claim, row], operations: [put] })
+        stored = await store.get(row.key)
+      }
+      if (!stored.exists || stored.version === row.version) throw claimLost(this.claimed)
+      this.#load(name, { value: new Uint8Array(stored.value), version: stored.version })
+      return this.steps.get(name)!
+    })
+  }
+
+  /** Deletes a step, together with the message that reports the end of its child or its jobs. */
+  async remove(name: string): Promise<void> {
+    const own = this.#stepRow(name)
+    const before = this.#inbox
+    const messages = before.inbox.messages.filter((message) => message.name !== endMessage(name))
+    const hasMessage = messages.length < before.inbox.messages.length
+    const operations: Operation[] = [{ kind: 'delete', key: own.key }]
+    if (hasMessage) operations.push(putInbox(before, { ...before.inbox, messages }))
+    if ((await this.#commit(own, operations, before)) === undefined) return this.remove(name)
+    if (hasMessage) await this.readInbox()
+    this.#rows.delete(name)
+    this.steps.delete(name)
   }
 
   /**

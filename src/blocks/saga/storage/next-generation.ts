@@ -38,6 +38,7 @@ export async function startNextGeneration(
     const next: RunRecord = {
       ...run,
       generation: generation + 1,
+      round: undefined,
       hasStaleSteps: isShort ? undefined : true,
       dueAt: Math.ceil(runtime.clock.wallMs()),
       replayFailures: undefined,

@@ -12,9 +12,9 @@ import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
  * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
- * `run-index.ts`.
+ * `run-index.ts`; `incoming`: see `incoming.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'list' | 'log' | 'run' | 'used'
+type Part = 'end' | 'fan' | 'in' | 'incoming' | 'list' | 'log' | 'run' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -68,6 +68,13 @@ export interface RunRecord {
     readonly errorDetails?: ErrorDetails | undefined
   }
   readonly endedAt?: number
+  /**
+   * What the next worker does before it runs the function: it reopens the `failed` steps, and compensates and deletes
+   * those from `fromOrder` on. Both name steps by their `order`.
+   */
+  readonly repair?: { readonly failed?: readonly number[]; readonly fromOrder?: number } | undefined
+  /** The `round` of the steps that begin from now on. Each `retry({ from })` raises it. */
+  readonly round?: number | undefined
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
   /** When replays of the saga began to fail, how many have failed, why, and whether it was reported as stuck. */
@@ -109,12 +116,19 @@ export interface Parent {
   /** The step of the parent that started this saga. */
   readonly step: string
   readonly generation?: number | undefined
+  readonly round?: number | undefined
 }
 
 /** The journal entry of a step. */
 export interface StepRecord {
   /** The sequence number. Steps are compensated in descending order. */
   readonly order: number
+  /** For a race: the lowest `order` in its branches. */
+  readonly firstOrder?: number
+  /** Makes the key and the child of a repeated step differ from the earlier ones. */
+  readonly round?: number | undefined
+  /** Set by `tx.confirm`, until a worker has given the step its place in the order of completions. */
+  readonly isConfirmed?: true | undefined
   readonly beganAt: number
   readonly endedAt?: number
   /**
@@ -180,6 +194,8 @@ export interface JobsRecord {
   /** How many of the `count` jobs have been added to the queue so far. */
   readonly added: number
   readonly allSettled: boolean
+  /** How many times `run.retry` has added the unsuccessful jobs again. */
+  readonly retries?: number
   /**
    * Where the jobs' outcomes are stored once all jobs have ended. `journal`: in the step's result. `rows`: in the
    * separate rows in which they were collected.
@@ -204,6 +220,36 @@ export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boo
   error !== undefined &&
   errorDetails === undefined &&
   (scopesUndo ?? /^(it was cancelled|its parent saga)/.test(error))
+
+type StepRecords = ReadonlyMap<string, StepRecord>
+type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
+
+export const hasFailed = ({ end = {} }: StepRecord): boolean => 'failed' in end
+
+/** The outermost recorded step around a nested step, or the step itself. */
+export function rootOf(steps: StepRecords, record: StepRecord): StepRecord {
+  const outer = record.inside === undefined ? undefined : steps.get(record.inside)
+  return outer === undefined ? record : rootOf(steps, outer)
+}
+
+/** Whether a pending `retry({ from })` repeats this step. */
+export const isRepeated = ({ run, steps }: Progress, record: StepRecord): boolean =>
+  rootOf(steps, record).order >= (run.repair?.fromOrder ?? Infinity)
+
+export const roundOf = ({ run, steps }: Progress, step: string): number | undefined =>
+  (steps.get(step) ?? run).round
+
+/**
+ * The name of a journal row that is not a valid step. Earlier releases would compensate a held run, or repeat steps
+ * under their old keys. They cannot read this row, so they mark the run as stuck, with this name in the error.
+ */
+export const REPAIR_MARKER = '(held or repaired run: retry it when all workers have Dure 0.4)'
+
+export const markRepaired = (saga: string, id: string): Operation => ({
+  kind: 'put',
+  key: rowKey(saga, 'log', id, REPAIR_MARKER),
+  value: utf8('{}'),
+})
 
 export function checkSagaId(id: string): void {
   checkKeyPart(
@@ -235,19 +281,19 @@ export function fitKey(key: string, charactersMax: number = KEY_CHARACTERS_MAX):
 }
 
 /**
- * Appends the number of restarts by `continueAsNew` to a name, so that the idempotency keys and child ids of steps
- * differ from those before the restart.
+ * Appends the generation and the round to a name, so that the idempotency keys and child ids of steps differ from those
+ * before a restart or a repetition.
  */
-const withGeneration = (name: string, generation = 0): string =>
-  generation === 0 ? name : `${name}#${generation}`
+const withGeneration = (name: string, generation = 0, round = 0): string =>
+  `${name}${generation === 0 ? '' : `#${generation}`}${round === 0 ? '' : `~${round}`}`
 
 /** The idempotency key of a step: the same on every attempt and in the compensation. */
-export const stepKey = (saga: string, id: string, step: string, generation: number | undefined): string =>
-  fitKey(`${withGeneration(saga, generation)}/${id}/${step}`)
+export const stepKey = (saga: string, id: string, step: string, progress: Progress): string =>
+  fitKey(`${withGeneration(saga, progress.run.generation, roundOf(progress, step))}/${id}/${step}`)
 
 /** The id of the child saga that a step starts. */
-export function childId({ id, step, generation }: Parent): string {
-  const whole = `${withGeneration(id, generation)}/${step}`
+export function childId({ id, step, generation, round }: Parent): string {
+  const whole = `${withGeneration(id, generation, round)}/${step}`
   return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
 

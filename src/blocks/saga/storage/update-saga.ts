@@ -13,6 +13,7 @@ import { type Inbox, type Message, putInbox, readInbox, withMessage } from './in
 import { putRun } from './run-index.ts'
 import {
   enqueueSaga,
+  hasFailed,
   identityOf,
   jobOfSaga,
   type RunRecord,
@@ -52,13 +53,13 @@ type Decide<Value> = (
 ) => readonly [Update | undefined, Value] | Promise<readonly [Update | undefined, Value]>
 
 /** Commits an update, and returns false after a conflict. */
-type Commit = (changes: Changes) => boolean | Promise<boolean>
+export type Commit = (changes: Changes) => boolean | Promise<boolean>
 
 /**
  * Updates a saga without claiming it, by optimistic concurrency control. The commit is also conditional on the saga's
  * queue row, which changes when a worker claims the saga. Returns undefined if the saga does not exist.
  */
-async function updateSaga<Value>(
+export async function updateSaga<Value>(
   { store, runtime }: BlockContext,
   saga: string,
   id: string,
@@ -170,8 +171,9 @@ export async function cancelSaga(
   id: string,
   reason: string,
   call?: RunCall,
+  commit?: Commit,
 ): Promise<boolean> {
-  const isCancelled = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
+  const decide: Decide<boolean> = ({ run, inbox, isClaimed }) => {
     const { phase, stuck, endedAt: _, ...rest } = run
     const undoing: RunRecord = {
       ...rest,
@@ -193,22 +195,8 @@ export async function cancelSaga(
       case 'undone':
         return [undefined, false]
     }
-  })
-  return isCancelled ?? false
-}
-
-/** Resumes a stuck saga. Returns false if it is not stuck. */
-export async function retrySaga(
-  context: BlockContext,
-  saga: string,
-  id: string,
-  call?: RunCall,
-): Promise<boolean> {
-  const isRetried = await updateSaga(context, saga, id, call, ({ run }) => [
-    resumed(context, run),
-    run.phase === 'stuck',
-  ])
-  return isRetried ?? false
+  }
+  return (await updateSaga(context, saga, id, call, decide, commit)) ?? false
 }
 
 /** Lets the workers try again to replay a stuck saga, because the code may have changed. */
@@ -253,21 +241,27 @@ export async function skipStep(
       )
     }
     const record = readStep(stored, `the step ${step}`)
-    const isUndoing = run.phase === 'undoing' || run.phase === 'stuck'
-    if (isUndoing ? record.undo !== 'asked' : record.end !== undefined) return [undefined, false]
+    const { phase, stuck, repair } = run
+    const isRewinding = repair?.fromOrder !== undefined
+    const isHeld = stuck?.phase === 'running' && repair !== undefined && !isRewinding
+    const isUndoing = phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld)
+    const isOpen = record.end === undefined || (isHeld && hasFailed(record))
+    if (isUndoing ? record.undo !== 'asked' : !isOpen) return [undefined, false]
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
     // Also set `untilMs` to now. Workers of earlier Dure versions ignore `end` on a sleep step, and sleep until
     // `untilMs`.
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
-    const next: StepRecord = isUndoing ? { ...record, undo: 'done' } : { ...record, ...ended }
+    const next: StepRecord = isUndoing
+      ? { ...record, undo: 'done' }
+      : { ...record, ...ended, rank: undefined }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
     return [{ run: resumed(context, run)?.run ?? run, more: [put] }, true]
   })
   return isSkipped ?? false
 }
 
-function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: RunRecord } | undefined {
+export function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: RunRecord } | undefined {
   const { stuck, ...rest } = run
   if (stuck === undefined) return undefined
   return {
@@ -275,5 +269,8 @@ function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: Run
   }
 }
 
-const beingRemoved = (saga: string, id: string): DureError =>
-  new DureError('invalid', `the saga ${saga}/${id} is being removed, so it can no longer be compensated`)
+export const beingRemoved = (saga: string, id: string): DureError =>
+  new DureError(
+    'invalid',
+    `the saga ${saga}/${id} is being removed, so it can no longer be compensated or restarted`,
+  )

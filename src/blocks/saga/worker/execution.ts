@@ -2,6 +2,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../attempt/compensation.ts'
+import { failedStepsIn } from '../attempt/step-result.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
 import { frontierOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import { type ExecutionOptions, StepScheduler } from '../execution/step-scheduler.ts'
@@ -15,7 +16,7 @@ import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
 import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import type { RunRecord } from '../storage/saga-rows.ts'
+import { hasFailed, type RunRecord, rootOf } from '../storage/saga-rows.ts'
 
 /**
  * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
@@ -93,6 +94,25 @@ export class Execution implements Steps {
       generation: journal.run.generation,
       orders: waits.flatMap((name) => journal.steps.get(name)?.order ?? []),
     }
+  }
+
+  /**
+   * Prepares to hold the run after this error. Returns the failed steps that a retry reopens, by `order`: those that
+   * caused the error, and those that the function has not handled.
+   */
+  async prepareHold(error: unknown): Promise<number[]> {
+    const { journal, aborted, handledFailures } = this.#scheduler
+    // An aborted attempt may have had its effect, so its step needs a record to keep its key and its order.
+    for (const [name, record] of aborted) if (!journal.steps.has(name)) await journal.write(name, record)
+    const causes = new Set(failedStepsIn(error))
+    const failed = [...journal.steps].filter(([, record]) => hasFailed(record))
+    const open = new Set(
+      failed.filter(([name]) => causes.has(name) || !handledFailures.has(name)).map(([, record]) => record),
+    )
+    return failed.flatMap(([, record]) => {
+      const root = rootOf(journal.steps, record)
+      return open.has(root) || root.end === undefined ? [record.order] : []
+    })
   }
 
   /** When to offer the messages that this run has refused to another worker's schema. */

@@ -176,7 +176,9 @@ export class JobCollector {
     // Keep one outcome row in the queue until the saga has been notified that its jobs have ended. If this worker dies
     // first, another one finds that row and sends the notification.
     const last = mustReport ? removals.splice(0, 1) : []
-    const outcomes = ends.length === 0 || next.failed !== undefined ? [] : [putOutcomes(fanOut, ends)]
+    // Results are kept even if the step fails, so that `run.retry` repeats only the other jobs.
+    const kept = ends.filter(([, end]) => next.allSettled || !('failed' in end))
+    const outcomes = kept.length === 0 ? [] : [putOutcomes(fanOut, kept)]
     const result = await store.commit({
       comparisons: [found.row],
       operations: [putState(fanOut, next), ...outcomes, ...removals],

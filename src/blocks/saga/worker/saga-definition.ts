@@ -4,6 +4,10 @@ import type { PerKey } from '../../queue/keys/key-limits.ts'
 import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import type { Steps } from '../steps.ts'
 
+/** Decides what happens to a run whose function has thrown. */
+export type OnSagaError = (error: unknown) => AfterSagaError | Promise<AfterSagaError>
+export type AfterSagaError = 'stuck' | 'undo' | undefined
+
 /** One version of a saga, with the options of the worker that runs it. */
 export interface SagaDefinition {
   readonly name: string
@@ -17,5 +21,6 @@ export interface SagaDefinition {
   readonly schema: StandardSchema<unknown> | undefined
   readonly body: (steps: Steps, input: unknown) => unknown
   readonly encodeInput: ExecutionOptions['encodeInput']
+  readonly onError: OnSagaError | undefined
   readonly onTrouble: OnTrouble | undefined
 }

@@ -6,7 +6,12 @@ import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { reportTrouble } from '../../core/monitor.ts'
-import { compensateSteps, missingCompensation, stepsToCompensate } from '../attempt/compensation.ts'
+import {
+  compensateSteps,
+  isRewinding,
+  missingCompensation,
+  stepsToCompensate,
+} from '../attempt/compensation.ts'
 import { whenReturned } from '../attempt/step-attempt.ts'
 import { encodeReturned, type Returned } from '../attempt/step-result.ts'
 import type { Outcome } from '../execution/in-flight.ts'
@@ -14,6 +19,7 @@ import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
 import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import type { Continuation } from '../step/continue-as-new.ts'
 import type { Steps } from '../steps.ts'
+import { deliverIncoming } from '../storage/incoming.ts'
 import { type ClaimedSaga, Journal, LOSS_CAUSES } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
@@ -24,6 +30,7 @@ import { EndedSagas } from './ended-sagas.ts'
 import { Execution } from './execution.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
 import { findNondeterminism } from './nondeterminism.ts'
+import { repairJournal } from './repair.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { StuckSagas } from './stuck-sagas.ts'
 import { keepIndexComplete } from './verify-index.ts'
@@ -36,6 +43,8 @@ const LOST_CLAIMS_MAX = 20
 const WAITS_SHOWN_MAX = 5
 /** How long a replay may take to reach the steps that need compensation. */
 const REPLAY_MS = 10_000
+/** How often a retry checks whether the jobs of its failed step have ended. */
+const JOBS_POLL_MS = 1_000
 
 interface Replayed {
   readonly compensations: Execution['compensations']
@@ -84,6 +93,9 @@ export class SagaRunner {
   async resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
     let journal = known
     try {
+      // A message that was committed while no worker ran must be in the inbox before a deadline is checked.
+      if (known === undefined)
+        await deliverIncoming(this.#context, claimed.saga, { id: claimed.id, signal: claimed.signal })
       journal ??= await Journal.open(this.#context, claimed, this.#journals.take(claimed.id, attempt))
       if (journal === undefined)
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
@@ -101,6 +113,8 @@ export class SagaRunner {
 
   async #runOnce(journal: Journal): Promise<boolean> {
     if (journal.run.phase === 'undoing') return this.#compensate(journal, undefined)
+    if (journal.run.repair !== undefined && journal.inbox.cancel === undefined)
+      return isRewinding(journal) ? this.#compensate(journal, undefined) : this.#repair(journal)
     const { replaysEachStep } = this.#definition
     // The recorded steps that a deterministic replay must call again. Nested steps are left out: once the outer step is
     // recorded, its handler does not run, so it does not call them.
@@ -127,10 +141,22 @@ export class SagaRunner {
         )
       case 'returned':
         return this.#complete(journal, execution, outcome.result as Returned | Continuation)
-      case 'threw':
-        await this.#beginCompensation(journal, outcome.error, execution.isCancellation(outcome.error))
+      case 'threw': {
+        const isCancelled = execution.isCancellation(outcome.error)
+        if (!isCancelled && (await this.#stuck.hold(journal, execution, outcome.error))) return true
+        await this.#beginCompensation(journal, outcome.error, isCancelled)
         return this.#compensate(journal, execution)
+      }
     }
+  }
+
+  async #repair(journal: Journal): Promise<boolean> {
+    const step = await repairJournal(this.#context, journal)
+    if (step === undefined) return this.#runOnce(journal)
+    return this.#suspend(journal, {
+      untilMs: this.#context.runtime.clock.wallMs() + JOBS_POLL_MS,
+      for: [step],
+    })
   }
 
   async #beginCompensation(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
@@ -295,6 +321,7 @@ export class SagaRunner {
     }
     if (undone.kind === 'stuck') return this.#stuck.awaitOperator(journal, undone.reason, undone.error)
     if (undone.kind === 'waits') return this.#suspend(journal, undone)
+    if (isRewinding(journal)) return this.#repair(journal)
     const { error, errorDetails: details } = journal.run
     return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
   }

@@ -2,7 +2,7 @@ import { text } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import type { BlockContext } from '../../core/block-context.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import type { Shutdown } from '../../core/graceful-close.ts'
@@ -13,14 +13,17 @@ import type { ClaimedJob } from '../../queue/claim/claim-writer.ts'
 import type { MalformedRow } from '../../queue/job-rows.ts'
 import { asJob, type SagaStart } from '../start.ts'
 import { idOfInbox } from '../storage/inbox.ts'
+import { deliverIncoming, isIncomingKey } from '../storage/incoming.ts'
 import { Journal } from '../storage/journal.ts'
-import { queueOf, type RunRecord, rowKey } from '../storage/saga-rows.ts'
+import { NEVER, queueOf, type RunRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
 import { JobCollector } from './job-collector.ts'
 import { SagaClaim } from './saga-claim.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { SagaRunner } from './saga-runner.ts'
 import { SagaTask } from './saga-task.ts'
+
+const REDELIVERY_MS = 5_000
 
 /** The worker of one version of a saga. It holds the claims of the sagas that run, and notifies them of messages. */
 export class SagaWorker implements ClaimRunner, Shutdown {
@@ -37,6 +40,8 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   readonly #writing: SagaTask
   readonly #closed = new AbortController()
   #releaseReason: DureError | undefined
+  /** Aborts when a transaction may have committed a message or a cancellation. */
+  #incoming = new AbortController()
 
   constructor(context: BlockContext, session: ClaimSession, definition: SagaDefinition) {
     const { name, version, concurrency, perKey, onTrouble } = definition
@@ -51,6 +56,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     })
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
     this.#runner = new SagaRunner(context, definition, this.#eagerStarts, this.#closed.signal)
+    void this.#deliver()
     // `#listen` resolves when the store is closed. At that point, stop the periodic scan for ended sagas too, so that
     // its timer does not keep the process alive.
     void this.#listen().then(() => this.#closed.abort())
@@ -112,9 +118,12 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
     const collector = new JobCollector(this.#context, this.#definition, signal)
     return task.loop(signal, async () => {
-      const watch = this.#context.store.watch(prefixRange(rowKey(this.#definition.name, 'in')), { signal })
+      // Without its separator, the prefix `in` also covers `incoming`.
+      const range = prefixRange(rowKey(this.#definition.name, 'in').slice(0, -1))
+      const watch = this.#context.store.watch(range, { signal })
       await watch.ready
       task.succeeded()
+      this.#incoming.abort()
       // Make the running sagas reread their inboxes, because messages may have arrived before the watch was ready. A
       // saga that is claimed later reads its inbox anyway.
       for (const id of new Set([...this.#runner.running.keys(), ...this.#eagerStarts.keys()]))
@@ -122,11 +131,24 @@ export class SagaWorker implements ClaimRunner, Shutdown {
       const read = async (): Promise<void> => {
         for await (const { key } of watch) {
           const id = idOfInbox(key)
-          if (id === '') collector.addSource(key)
+          if (isIncomingKey(key)) this.#incoming.abort()
+          else if (id === '') collector.addSource(key)
           else this.#notify(id)
         }
       }
       await Promise.all([read(), task.retryUntilStopped(signal, () => collector.discover())])
+    })
+  }
+
+  #deliver(): Promise<void> {
+    const { signal } = this.#closed
+    const task = new SagaTask(this.#context, this.#definition, 'deliver messages from transactions')
+    signal.addEventListener('abort', () => this.#incoming.abort())
+    return task.loop(signal, async () => {
+      this.#incoming = new AbortController()
+      const outcome = await deliverIncoming(this.#context, this.#definition.name, { signal })
+      task.succeeded()
+      await pause(this.#context.runtime, outcome === 'blocked' ? REDELIVERY_MS : NEVER, this.#incoming.signal)
     })
   }
 

@@ -1,21 +1,21 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
+import { described } from '../../../foundation/text/described.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
-import type { OnTrouble } from '../../core/trouble.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
-import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
+import { markRepaired, NEVER, type RunRecord } from '../storage/saga-rows.ts'
+import type { Execution } from './execution.ts'
+import type { SagaDefinition } from './saga-definition.ts'
 import { SagaTask } from './saga-task.ts'
 
 /** How often a saga that is stuck in a replay is offered to the workers again. */
 const REPLAY_INTERVAL_MS = 60_000
 
-interface Definition {
-  readonly name: string
-  readonly onTrouble: OnTrouble | undefined
-}
+type Definition = Pick<SagaDefinition, 'name' | 'onError' | 'onTrouble'>
 
 /** Releases and reports the sagas that this worker cannot continue. Methods return false if the inbox has changed. */
 export class StuckSagas {
@@ -79,6 +79,28 @@ export class StuckSagas {
     const isReleased = await journal.release(this.#stuck(journal, reason, cause))
     if (isReleased) this.report(journal.claimed.id, reason, cause)
     return isReleased
+  }
+
+  /** Holds a failed run if `onError` asks for that. Returns false if the run is to be compensated instead. */
+  async hold(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
+    const { saga, id } = journal.claimed
+    let reason = errorText(error)
+    try {
+      const action = (await this.#definition.onError?.(error)) ?? 'undo'
+      if (action === 'undo') return false
+      if (action !== 'stuck') reason += ` (onError returned ${described(action)}: return 'stuck' or 'undo')`
+    } catch (thrown) {
+      // A compensation cannot be taken back, so a faulty `onError` holds the run.
+      reason += ` (onError threw: ${errorText(thrown)})`
+    }
+    const repair = { failed: await execution.prepareHold(error) }
+    const run = { ...this.#stuck(journal, reason, error), repair, replayFailures: undefined }
+    while (journal.inbox.cancel === undefined) {
+      if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
+      this.report(id, reason, error)
+      return true
+    }
+    return false
   }
 
   report(

@@ -418,7 +418,7 @@ export class RemoteMember {
     // No ack can commit any more, because an ack requires the delivery's row to be open. So stop counting the event's
     // confirmation as in flight.
     settled?.()
-    if (outcome?.state === 'acked') return confirmation.confirmed()
+    if (outcome?.state === 'acked') return confirmation.confirmed?.()
     if (outcome?.state === 'unaccepted') throw UNACCEPTED
     if (outcome !== undefined) throw new RemoteError(outcome.failure)
     // The delivery's row is gone. Either the consumer never responded, or it acked and the row has since expired.

@@ -1,0 +1,36 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { Confirmation } from '../../core/claim/claim.ts'
+import type { Journal } from '../storage/journal.ts'
+import type { StepRecord } from '../storage/saga-rows.ts'
+
+/** Lets one attempt of a step or of its compensation write the step's record with `tx.confirm`. */
+export class StepConfirmation {
+  readonly #journal: Journal
+  readonly #name: string
+  readonly #recordOf: (result: unknown) => StepRecord
+  #isOver = false
+  /** Whether the handler has called `tx.confirm`. Only the store knows whether that transaction has committed. */
+  isRequested = false
+
+  constructor(journal: Journal, name: string, recordOf: (result: unknown) => StepRecord) {
+    this.#journal = journal
+    this.#name = name
+    this.#recordOf = recordOf
+  }
+
+  readonly create = (result?: unknown): Confirmation => {
+    if (this.#isOver)
+      throw new DureError(
+        'lease-lost',
+        `the step ${this.#name} cannot be confirmed: this attempt has timed out or returned`,
+      )
+    this.isRequested = true
+    const { row, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
+    return { conditions: [row], operations: [put], withResult: this.create }
+  }
+
+  /** Rejects further calls. `Journal.fence` deals with the transactions that are in flight. */
+  close(): void {
+    this.#isOver = true
+  }
+}

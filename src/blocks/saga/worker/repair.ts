@@ -1,0 +1,85 @@
+import type { BlockContext } from '../../core/block-context.ts'
+import { findJob } from '../../queue/find-job.ts'
+import { decodeOutcome } from '../../queue/job-outcome.ts'
+import {
+  closeFanOut,
+  type FanOutId,
+  fanOutId,
+  jobIdOf,
+  putOutcomes,
+  readState,
+  storedOutcomes,
+} from '../storage/fan-out.ts'
+import type { Journal } from '../storage/journal.ts'
+import { hasFailed, isRepeated, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
+
+const LOOKUPS_AT_ONCE = 32
+
+/**
+ * Prepares the journal of a retried run: deletes the steps to repeat, which have been compensated, and reopens the
+ * failed ones. It can be repeated after a crash. Returns the name of a step whose jobs must end first, if there is one.
+ */
+export async function repairJournal(context: BlockContext, journal: Journal): Promise<string | undefined> {
+  const { steps, run, claimed } = journal
+  const failed = new Set(run.repair?.failed)
+  for (const [name, record] of [...steps].sort(([, left], [, right]) => right.order - left.order)) {
+    const { order, beganAt, undo, inside, locks, round, child, jobs, takenFrom = [] } = record
+    if (isRepeated(journal, record)) {
+      // A message that this step took over from a losing branch stays consumed.
+      for (const source of takenFrom)
+        if (steps.has(source)) await journal.write(source, { ...steps.get(source)!, received: undefined })
+      await journal.remove(name)
+      if (jobs !== undefined) await closeFanOut(context.store, fanOutId(claimed, jobs), false)
+    } else if (failed.has(order) && hasFailed(record)) {
+      // A failed attempt may have had its effect, so the step keeps its key. A failed child was compensated.
+      const open = {
+        order,
+        beganAt,
+        inside,
+        locks,
+        ...(child ? { round: (round ?? 0) + 1 } : { round, ...(undo && { undo }) }),
+      }
+      const fields = jobs === undefined ? {} : await reopenJobs(context, fanOutId(claimed, jobs), jobs)
+      if (fields === undefined) return name
+      await journal.write(name, { ...open, ...fields })
+    }
+  }
+  await journal.writeRun({ ...run, repair: undefined, frontier: undefined })
+  return undefined
+}
+
+/** Returns the fields with which a step adds its unsuccessful jobs again, or undefined while one may still succeed. */
+async function reopenJobs(
+  context: BlockContext,
+  fanOut: FanOutId,
+  jobs: JobsRecord,
+): Promise<Partial<StepRecord> | undefined> {
+  const { store, runtime } = context
+  const { queue, count, retries = 0 } = jobs
+  const found = await readState(store, fanOut)
+  if (found !== undefined && found.state.collectedCount < count) return undefined
+  const outcomes = await storedOutcomes(store, fanOut)
+  const missing = Array.from({ length: count }, (_, index) => index).filter((index) => !outcomes[index])
+  // An operator may have replayed a dead letter, which reports nothing to the saga.
+  const lookUp = async (index: number): Promise<'done' | 'failed' | 'open'> => {
+    const id = jobIdOf(fanOut, index)
+    const { live, end } = await findJob(context, queue, id)
+    const outcome = end && decodeOutcome(queue, id, end.value)
+    if (live !== undefined) return 'open'
+    if (outcome === undefined || outcome.error !== undefined || outcome.isUnstorable) return 'failed'
+    const lost =
+      outcome.pending || outcome.lost ? `the job ${id} is done, but its result is unknown` : undefined
+    await store.commit({ operations: [putOutcomes(fanOut, [[index, { result: outcome.result, lost }]])] })
+    return 'done'
+  }
+  let hasFailures = false
+  while (missing.length > 0) {
+    const states = await Promise.all(missing.splice(-LOOKUPS_AT_ONCE).map(lookUp))
+    if (states.includes('open')) return undefined
+    hasFailures ||= states.includes('failed')
+  }
+  await closeFanOut(store, fanOut, true)
+  return hasFailures
+    ? { jobs: { ...jobs, added: 0, retries: retries + 1 }, untilMs: NEVER }
+    : { jobs: { ...jobs, outcomes: 'rows' }, end: {}, endedAt: runtime.clock.wallMs() }
+}
