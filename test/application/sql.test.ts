@@ -82,6 +82,61 @@ describe.each([
   })
 })
 
+test('each of the five steps of a saga inserts once, if it is confirmed', async () => {
+  const scenario = (unconfirmed?: number) => {
+    const order = (dure: TestDure) =>
+      dure.saga('order', async (steps) => {
+        let total = 0
+        for (const cents of [1, 2, 3, 4, 5])
+          total += await steps.step(`bill ${cents}`, async (step) => {
+            await withDrizzle(dure, cents, async (tx) => {
+              if (cents !== unconfirmed)
+                await dure.transact((own) => own.confirm(step, { result: cents }), { tx })
+            })
+            return cents
+          })
+        return total
+      })
+    return billing({
+      app: (dure) => order(dure).work(),
+      run: async (dure) => (await order(dure).start(null, { id: 'o-1' })).result(),
+      check: async (dure, _world, total) =>
+        expect([total, await billed(dure)]).toEqual([15, [1, 2, 3, 4, 5]]),
+    })
+  }
+  await expect(scenario(2)).rejects.toThrow(/^crash after the commit that inserts into invoices:/)
+  await scenario()
+})
+
+test.for([
+  ['send', 'done'],
+  ['cancel', 'undone'],
+])('%s commits with its SQL', async ([call, state]) => {
+  const approval = (dure: TestDure) =>
+    dure.saga('approval', (steps) => steps.receive('paid', { waitMs: 86_400_000 }))
+  await billing({
+    app: {
+      sagas: (dure) => approval(dure).work(),
+      jobs: (dure) =>
+        bills(dure).work((job) =>
+          withKysely(dure, 1, async (tx) => {
+            const run = approval(dure).get('a-1')
+            await (call === 'send' ? run.send('paid', 1, { tx }) : run.cancel('refunded', { tx }))
+            await dure.transact((own) => own.confirm(job), { tx })
+          }),
+        ),
+    },
+    run: async (dure) => {
+      await approval(dure).start(null, { id: 'a-1' })
+      await bills(dure).add(1)
+    },
+    check: async (dure) => {
+      expect(await billed(dure)).toEqual([1])
+      expect(await approval(dure).get('a-1').state()).toMatchObject({ state })
+    },
+  })
+})
+
 test('a statement outside a transaction is a crash point, and the failure can be replayed', async () => {
   const app = (dure: TestDure) =>
     bills(dure).work(async () => void (await dure.sql.query('insert into invoices (cents) values (1)')))
