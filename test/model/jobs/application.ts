@@ -142,6 +142,14 @@ class JobsApplication implements Application<Operation> {
   }
 
   async cleanUp(): Promise<void> {
+    const others = (await collect(this.#queue.list())).filter(({ key }) => key !== 'a')
+    const { kept } = await this.#queue.purge({ key: 'a' })
+    const left = (await collect(this.#queue.list())).filter(({ id }) => !kept.some((job) => job.id === id))
+    // On real time, a result may expire between the two lists.
+    const hasLost =
+      this.#world.environment.isVirtual && others.some(({ id }) => !left.some((job) => job.id === id))
+    if (hasLost || left.some(({ key }) => key === 'a'))
+      throw new Violation('a purge deletes the ended jobs of its key, and no others', JSON.stringify(left))
     await this.#queue.discardDeadLetters()
   }
 

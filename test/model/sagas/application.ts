@@ -1,23 +1,27 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
+import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
+import { absent } from '../../../src/ports/key-value/version.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
+import { checkLists, purgeAndCheck } from './find-and-purge.ts'
 import { type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
 import { addProgram, type History, type Run } from './history.ts'
 import { SagaCode } from './saga-code.ts'
 
+const NAMES = ['child', 'order', 'trip']
 const REPAIRS_MAX = 4
 
 export const sagas: Feature<Setup, Operation> = {
   setup,
   operation,
-  permanentRows: /^\+queue\/[^/]+\/(limits|gate)\b|^\+saga\/\w+\/in\/\/tasks\b/,
+  permanentRows: /^\+queue\/[^/]+\/(limits|gate)\b|^\+saga\/\w+\/in\/\/tasks\b|:ended\/job\/09\/0+\/ =/,
   create: (world, drawn) => new SagasApplication(world, drawn),
 }
 
@@ -59,6 +63,7 @@ class SagasApplication implements Application<Operation> {
     if (run === undefined) return
     switch (operation.kind) {
       case 'start again':
+        if (run.start.options.key !== undefined) await this.#purge(run.start.saga, run.start.options.key)
         return this.#startRun(run.start)
       case 'cancel':
         return this.#cancel(run, operation.inTransaction)
@@ -76,13 +81,18 @@ class SagasApplication implements Application<Operation> {
     }
   }
 
+  async observe(hasStoreChanged: boolean): Promise<void> {
+    if (hasStoreChanged && this.#world.environment.isVirtual && this.#history.runs.length > 0)
+      for (const name of NAMES) await checkLists(this.#world.observer, name)
+  }
+
   async finish(): Promise<string[]> {
     this.#finishingSinceMs ??= Date.now()
     const open = this.#history.runs.filter(({ reply }) => isPending(reply))
     for (const run of open) if (!run.isDuplicate) await this.#send(run)
     for (const run of open) if (!run.isDuplicate) await this.#repair(run)
     if (open.some(needsOperator)) {
-      for (const name of ['child', 'order', 'trip']) {
+      for (const name of NAMES) {
         const saga = this.#sagaOf(this.#world.observer, name)
         for await (const { id } of saga.list({ state: 'stuck' })) await saga.get(id).retry()
       }
@@ -97,7 +107,15 @@ class SagasApplication implements Application<Operation> {
   }
 
   async cleanUp(): Promise<void> {
+    for (const key of ['a', 'b']) await this.#purge('order', key)
     await this.#world.observer.queue('tasks').discardDeadLetters()
+  }
+
+  /** On real time, runs would end between the check's reads. */
+  async #purge(saga: string, key: string): Promise<void> {
+    if (!this.#world.environment.isVirtual) return
+    this.#world.log(`the key ${key} of ${saga} is purged`)
+    await purgeAndCheck(this.#world.observer, saga, key)
   }
 
   #sagaOf(dure: Dure, name: string): Saga<number, string[]> {
@@ -105,6 +123,9 @@ class SagasApplication implements Application<Operation> {
   }
 
   async #startRun(start: Run['start']): Promise<void> {
+    // Workers would not enable the index for so few runs.
+    if (this.#history.runs.length === 0)
+      for (const name of NAMES) await verifyIndex(this.#world.observer.store, name, absent)
     const saga = this.#sagaOf(this.#world.producers[start.producer]!, start.saga)
     const options = { id: 'x', ...start.options }
     const run: Run = {
