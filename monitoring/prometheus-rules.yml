@@ -154,6 +154,19 @@ groups:
         annotations:
           summary: "{{ $value }} {{ $labels.saga }} sagas are stuck"
           description: "dure saga list {{ $labels.saga }} --state stuck lists them; resolve them with dure saga retry, skip or undo."
+      - alert: DureSagaFailed
+        expr: max by (saga) (dure_saga_recent_failures) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} {{ $labels.saga }} sagas failed and were compensated in the last hour"
+          description: "dure saga list {{ $labels.saga }} --state undone --newest-first shows the errors, and dure saga restart starts one again."
+      - alert: DureSagaWaits
+        expr: max by (saga) (dure_saga_oldest_wait_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.saga }} saga has waited for a worker for {{ $value | humanizeDuration }}"
+          description: There are too few workers, or none for its version.
       - alert: DureTwoPhaseUnfinished
         expr: max(dure_two_phase_oldest_seconds) > 60
         labels: { severity: critical }

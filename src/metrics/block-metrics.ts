@@ -4,7 +4,7 @@ import { databaseMetrics } from './database-metrics.ts'
 import { lockMetrics } from './lock-metrics.ts'
 import { gauge, type Metric } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
-import { sagaMetrics } from './saga-metrics.ts'
+import { sagaFailureMetrics, sagaMetrics } from './saga-metrics.ts'
 import { outboxMetrics, topicMetrics } from './topic-metrics.ts'
 import { twoPhaseMetrics } from './two-phase-metrics.ts'
 
@@ -13,6 +13,7 @@ const collectors = {
   queues: queueMetrics,
   databases: databaseMetrics,
   sagas: sagaMetrics,
+  'saga-failures': sagaFailureMetrics,
   'two-phase': twoPhaseMetrics,
   topics: topicMetrics,
   outbox: outboxMetrics,

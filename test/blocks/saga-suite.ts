@@ -39,6 +39,21 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
     expect(await collect(saga.list({ after: 'a' }))).toEqual([])
   })
 
+  test('the metrics of another process count failed sagas, but not cancelled ones', async () => {
+    const [dure, other] = clients()
+    const saga = dure.saga('measured', (steps, fails: boolean) =>
+      fails ? Promise.reject(new Error('bug')) : steps.receive('never'),
+    )
+    await using _sagas = await saga.work()
+    const [failed, cancelled] = [await saga.start(true, { id: 'a' }), await saga.start(false, { id: 'b' })]
+    await cancelled.cancel('withdrawn')
+    await expect(failed.result({ waitMs })).rejects.toThrow('bug')
+    await expect(cancelled.result({ waitMs })).rejects.toThrow('withdrawn')
+    const lines = async () =>
+      (await other.metrics()).match(/^dure_(collector_success.* 0|saga_recent_failures.*"measured".*)$/gm)
+    await expect.poll(lines, { timeout: waitMs }).toEqual(['dure_saga_recent_failures{saga="measured"} 1'])
+  })
+
   test('a dead letter fails the step, and a cancelled saga cancels its jobs', async () => {
     const [dure, other] = clients()
     const queue = dure.queue<number>('parts')

@@ -46,6 +46,11 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await page.getByRole('dialog').getByRole('button', { name }).click()
     await page.getByRole('dialog').waitFor({ state: 'hidden' })
   }
+  async function violations(): Promise<string[]> {
+    await page.evaluate(axe.source)
+    const found = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
+    return found.violations.map(({ id, nodes }) => `${id}: ${nodes[0]!.html}`)
+  }
 
   test('a saga shows its steps, and an operator signals, skips and cancels it', async () => {
     const undone: string[] = []
@@ -67,9 +72,7 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await expect
       .poll(() => page.locator('.steps li').allTextContents())
       .toEqual([expect.stringContaining('roomDone'), expect.stringContaining('approvalWaiting')])
-    await page.evaluate(axe.source)
-    const { violations } = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
-    expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]!.html}`)).toEqual([])
+    expect(await violations()).toEqual([])
 
     await click('button', 'Send signal')
     await page.getByLabel('Data').fill('{"id": 9007199254740993}')
@@ -104,6 +107,89 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await click('button', 'Retry')
     await confirm('Retry')
     expect(await run.result()).toBe('paid')
+  })
+
+  test('an operator finds a run that failed on a bug, reads its results, and resumes it under fixed code', async () => {
+    const ran: string[] = []
+    const noted = <Value>(name: string, value: Value): Value => {
+      ran.push(name)
+      return value
+    }
+    const chunks = dure.queue<number, number>('chunks')
+    const scan = dure.saga('scan', (steps) => steps.step('read', () => noted('read', 'clean')))
+    const release = (titleOf: (document: { readonly title?: string }) => string) =>
+      dure.saga(
+        'ingest',
+        async (steps) => {
+          const document = await steps.step('parse', () =>
+            noted<object>('parse', { heading: MARKUP, text: `${'word '.repeat(100)}last` }),
+          )
+          await steps.call('scan', scan, undefined)
+          await steps.jobs('embed', chunks, [1, 2])
+          return steps.step('publish', () => noted('publish', titleOf(document)), { attempts: 1 })
+        },
+        { onError: () => 'stuck' },
+      )
+    await using _chunks = await chunks.work(({ data }) => noted('embed', 10 * data))
+    await using _scans = await scan.work()
+    const buggy = release(({ title }) => title!.trim())
+    const buggyWorker = await buggy.work()
+    const run = await buggy.start(undefined, { id: 'doc-1', key: 'acme' })
+    await expect.poll(async () => (await run.state())?.state, { timeout: 20_000 }).toBe('stuck')
+
+    await click('link', 'Overview')
+    await click('link', /^doc-1 .*reading 'trim'/)
+    await page.locator('summary', { hasText: '[10,20]' }).waitFor()
+    await page.locator('summary', { hasText: MARKUP }).click()
+    await page.getByText('word last').waitFor()
+    expect(await violations()).toEqual([])
+    await click('link', '#1')
+    await page.locator('pre', { hasText: '20' }).waitFor()
+    await page.goBack()
+    await click('link', 'scan/doc-1/scan')
+    await click('link', 'ingest/doc-1')
+
+    await buggyWorker.close()
+    await using _fixed = await release(({ title }) => title?.trim() ?? 'Untitled').work()
+    await click('button', 'Retry')
+    await confirm('Retry')
+    await page.locator('.page-head').getByText('Done').waitFor()
+    expect(await run.result()).toBe('Untitled')
+    expect(ran).toEqual(['parse', 'read', 'embed', 'embed', 'publish'])
+  })
+
+  test('failed runs are shown apart from cancelled ones, and are restarted and purged by key', async () => {
+    let isFixed = false
+    const bill = dure.saga('bill', async (steps, waits: boolean) => {
+      if (waits) await steps.receive('approval')
+      if (!isFixed) throw new Error('no tax rate')
+    })
+    await using _worker = await bill.work()
+    const runs = await Promise.all(
+      ['acme', 'acme', 'globex', 'acme', 'acme'].map((key, i) => bill.start(i > 2, { id: `b-${i}`, key })),
+    )
+    const states = () =>
+      expect.poll(() => Promise.all(runs.map(async (run) => (await run.state())?.state)), { timeout: 20_000 })
+    await runs[3]!.cancel('withdrawn')
+    await states().toEqual(['undone', 'undone', 'undone', 'undone', 'waiting'])
+    isFixed = true
+    await click('link', 'Overview')
+    await click('link', /bill 3 failed runs/)
+    await click('link', 'b-0')
+    await click('button', 'Restart')
+    await confirm('Restart')
+    await states().toEqual(['done', 'undone', 'undone', 'undone', 'waiting'])
+    await click('link', 'acme')
+    await click('link', 'Compensated')
+    await page.getByRole('row', { name: /b-3 Cancelled/ }).waitFor()
+    await click('button', 'Restart all failed')
+    await confirm('Restart all failed')
+    await states().toEqual(['done', 'done', 'undone', 'undone', 'waiting'])
+    await click('button', 'Purge key')
+    await page.getByRole('dialog').getByRole('button', { name: 'Purge key' }).click()
+    await page.getByRole('alert').getByText('Deleted 3 runs and 0 jobs. Still in use: b-4.').waitFor()
+    await click('button', 'Go back')
+    await states().toEqual([undefined, undefined, 'undone', undefined, 'waiting'])
   })
 
   test('the overview leads to a dead letter, which is delivered again', async () => {

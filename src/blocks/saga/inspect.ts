@@ -22,6 +22,7 @@ import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
 import { isPosition, lastPartOf, positionOf } from './storage/run-index.ts'
 import {
+  awaitsRepair,
   identityOf,
   isCancelled,
   logRange,
@@ -55,6 +56,8 @@ export interface SagaSummary {
    * compensation is in progress, and `undone` that it has finished.
    */
   readonly state: Phase | 'waiting'
+  /** Set if the saga is stuck because its `onError` held it for a repair. */
+  readonly awaitsRepair?: true
   readonly startedAtMs: number
   readonly endedAtMs?: number
   /** When a suspended saga resumes; undefined if it waits without a deadline. */
@@ -339,8 +342,11 @@ export async function readSaga(
           : undefined
       const idPrefix = jobIdOf({ saga, id, token }, '')
       jobs = { queue, count, ...(open && { ended: open.state.collectedCount }) }
-      if (results)
-        jobs = { ...jobs, idPrefix, failedIds: await deadLetterIds(store, queue, idPrefix, options) }
+      if (results) {
+        const mayHaveFailed = step.jobs.allSettled || state.error !== undefined || state.state === 'failed'
+        const failedIds = mayHaveFailed ? await deadLetterIds(store, queue, idPrefix, options) : []
+        jobs = { ...jobs, idPrefix, failedIds }
+      }
     }
     states.push({ ...state, ...(jobs && { jobs }), ...(result !== undefined && { result }) })
   }
@@ -376,7 +382,7 @@ async function deadLetterIds(
 }
 
 /** The input of a saga, and its result if it is done. */
-export async function readSagaValues(
+async function readSagaValues(
   { store }: BlockContext,
   saga: string,
   id: string,
@@ -415,6 +421,7 @@ export function summaryOf(
     ...(group !== undefined && { key: group }),
     ...(generation !== undefined && { generation }),
     state: isWaiting ? 'waiting' : phase,
+    ...(awaitsRepair(record) && { awaitsRepair: true }),
     startedAtMs: startedAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     ...(isWaiting && dueAt !== NEVER && { dueAtMs: dueAt }),

@@ -4,6 +4,7 @@ import { type CommandContext, say, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo } from '../parse/arguments.ts'
+import { purge } from '../purge.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
 import { clearQueue, removeQueue } from './clear-queue.ts'
 import { listQueues } from './list-queues.ts'
@@ -18,7 +19,7 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
       'dure queue run mails --processes 1-8 -- node worker.js',
       'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('job queues: list, activity, pause, resume, clear, remove, run')
+  ]).description('job queues: list, activity, pause, resume, clear, purge, remove, run')
   queue
     .command('list')
     .description('show the job counts of each queue, its longest wait, and its perKey limits')
@@ -40,6 +41,12 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .description('cancel all waiting and delayed jobs; running jobs and dead letters stay')
     .option('--yes', 'do not ask for confirmation')
     .action((name, _own, command) => clearQueue(context, name, command.optsWithGlobals()))
+  queue
+    .command('purge <queue>')
+    .description('permanently delete the ended jobs and dead letters of one key')
+    .requiredOption('--key <key>', 'the key, such as a customer')
+    .option('--yes', 'do not ask for confirmation')
+    .action((name, _own, command) => purge(context, 'queue', name, command.optsWithGlobals()))
   queue
     .command('remove <queue>')
     .description('permanently delete a queue that has no jobs, with its dead letters, results and schedules')

@@ -1,17 +1,47 @@
+import { Dure } from '../../app/dure.ts'
 import { SagaRun } from '../../blocks/saga/saga-run.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { counted } from '../../foundation/text/counted.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { printable } from '../../terminal/style.ts'
-import { type CommandContext, say, withStore } from '../command-context.ts'
+import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import type { SagaName } from './saga-name.ts'
 
+type RetryOptions = GlobalOptions & { readonly from?: string }
+
 /** Implements `dure saga retry`. */
-export const retrySaga = (context: CommandContext, name: SagaName, options: GlobalOptions): Promise<void> =>
-  change(context, name, options, 'retry', (run, call) => run.retry(call), {
+export const retrySaga = (context: CommandContext, name: SagaName, options: RetryOptions): Promise<void> =>
+  change(context, name, options, 'retry', (run, call) => run.retry({ ...call, from: options.from }), {
     yes: 'was resumed',
     no: 'is not stuck',
+  })
+
+/** Implements `dure saga retry-all`. */
+export async function retryAll(
+  context: CommandContext,
+  name: string,
+  options: RetryOptions & {
+    readonly state: 'stuck' | 'undone'
+    readonly key?: string
+    readonly limit?: number
+  },
+): Promise<void> {
+  const { state, key, from, limit, timeoutMs } = options
+  const signal = context.shell.interrupted
+  const retried = await withStore(context, options, 'saga retry-all', (store) =>
+    new Dure(store).saga(name, () => undefined).retryMany({ state, key, from, limit, timeoutMs, signal }),
+  )
+  if (options.json) return writeJson(context, { retried })
+  say(context, `${state === 'stuck' ? 'resumed' : 'restarted'} ${counted(retried, 'run')} of ${name}`)
+}
+
+/** Implements `dure saga restart`. */
+export const restartSaga = (context: CommandContext, name: SagaName, options: GlobalOptions): Promise<void> =>
+  change(context, name, options, 'restart', (run, call) => run.restart(call), {
+    yes: 'was restarted',
+    no: 'is not undone',
   })
 
 /** Implements `dure saga undo`. */

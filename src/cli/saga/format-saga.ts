@@ -21,12 +21,13 @@ export const formatAgo = (ms: number): string => `${formatDuration(Math.max(0, D
 export const formatIn = (ms: number): string => `in ${formatDuration(Math.max(0, ms - Date.now()))}`
 
 /** Describes what a saga is waiting for, and its error if it has one. */
-export function describeStatus({ state, waitsFor, dueAtMs, error }: SagaSummary): string {
+export function describeStatus({ state, waitsFor, dueAtMs, error, isCancelled }: SagaSummary): string {
   const waits =
     waitsFor.length === 0
       ? ''
       : `for ${waitsFor.join(', ')}${dueAtMs === undefined ? '' : `, ${formatIn(dueAtMs)}`}`
-  return printable([waits, state === 'done' ? '' : shortened(error)].filter((part) => part !== '').join('; '))
+  const reason = shortened(isCancelled && !error?.includes('cancelled') ? `cancelled: ${error}` : error)
+  return printable([waits, state === 'done' ? '' : reason].filter((part) => part !== '').join('; '))
 }
 
 export const shortened = (error = ''): string =>

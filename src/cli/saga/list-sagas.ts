@@ -1,5 +1,5 @@
 import { listSagas as readSagas, type SagaSummary, sagaNames } from '../../blocks/saga/inspect.ts'
-import { formatCount } from '../../foundation/text/counted.ts'
+import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { printable } from '../../terminal/style.ts'
@@ -12,6 +12,7 @@ export interface ListSagasOptions extends GlobalOptions {
   readonly state?: SagaSummary['state']
   readonly key?: string
   readonly after?: string
+  readonly newestFirst?: boolean
   readonly limit: number
 }
 
@@ -26,15 +27,17 @@ export async function listSagas(
   const found: SagaSummary[] = []
   let count = 0
   await withStore(context, options, 'saga list', async (store) => {
-    const { timeoutMs, state, key, after, json, limit } = options
+    const { timeoutMs, state, key, after, newestFirst, json, limit } = options
     for await (const name of only === undefined ? sagaNames(store, { timeoutMs }) : [only]) {
       for await (const saga of readSagas({ store, runtime: nodeTime }, name, {
         timeoutMs,
         state,
         key,
         after,
+        newestFirst,
+        limit: limit + 1,
       })) {
-        if (count++ >= limit) continue
+        if (count++ >= limit) return
         // JSON lines are streamed, because there may be many.
         if (json) await writeJson(context, sagaToJson(saga))
         else found.push(saga)
@@ -51,7 +54,10 @@ export async function listSagas(
     { text: describeStatus(saga) },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  if (count > found.length) say(context, `${formatCount(count - found.length)} more: --limit shows them`)
+  if (count === found.length) return
+  const { id, cursor = id } = found.at(-1)!
+  const nextPage = only === undefined ? '' : `, or continue with --after ${printable(shellQuote(cursor))}`
+  say(context, `there are more: raise --limit${nextPage}`)
 }
 
 export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, ...rest }: SagaSummary) => ({

@@ -89,3 +89,50 @@ test('an operator retries a saga, skips a step, and compensates the saga', async
   await expect(saga.result()).rejects.toThrow('the saga tour/o-1 was undone: rain')
   expect((await run('saga', 'undo', 'tour/o-1')).code).toBe(1)
 })
+
+test('an operator reads results, retries from a step and in bulk, restarts and purges', async () => {
+  const dure = new Dure(new ReferenceStore(model))
+  let release = 1
+  const ingest = dure.saga(
+    'ingest',
+    async (steps) => {
+      const parsedBy = await steps.step('parse', () => release)
+      return steps.step('index', () => (release === 1 ? Promise.reject(new Error('bug')) : parsedBy), {
+        attempts: 1,
+      })
+    },
+    { onError: () => 'stuck' },
+  )
+  await using _working = await ingest.work()
+  const state = (id: string) => expect.poll(async () => (await ingest.get(id).state())?.state)
+  for (const id of ['a', 'b', 'c']) {
+    await ingest.start(undefined, { id, key: 'acme' })
+    await state(id).toBe('stuck')
+  }
+  const page = (...args: string[]) => run('saga', 'list', 'ingest', '--newest-first', '--limit', '2', ...args)
+  const [, cursor] = /--after '?([^'\n]+)/.exec((await page()).stderr)!
+  expect(JSON.parse((await page('--after', cursor!, '--json')).stdout).id).toBe('a')
+  expect((await run('saga', 'show', 'ingest/a', '--results')).stdout).toMatch(/\nparse +✓ done .* → 1\s/)
+  expect((await run('saga', 'purge', 'ingest', '--key', 'acme')).stderr).toContain('add --yes')
+  const purge = () => run('saga', 'purge', 'ingest', '--key', 'acme', '--yes')
+  expect(await purge()).toMatchObject({ code: 1, stderr: expect.stringContaining('kept 3 runs') })
+
+  release = 2
+  await run('saga', 'undo', 'ingest/c')
+  await state('c').toBe('undone')
+  expect((await run('saga', 'restart', 'ingest/a')).code).toBe(1)
+  await run('saga', 'restart', 'ingest/c')
+  await run('saga', 'retry', 'ingest/a', '--from', 'parse')
+  expect((await run('saga', 'retry-all', 'ingest')).stderr).toContain('resumed 1 run of ingest')
+  expect(await Promise.all(['a', 'b', 'c'].map((id) => ingest.get(id).result()))).toEqual([2, 1, 2])
+  expect(await purge()).toMatchObject({ code: 0, stderr: 'deleted 3 runs and 0 jobs\n' })
+})
+
+test("a queue's ended jobs are purged by key", async () => {
+  const mails = new Dure(new ReferenceStore(model)).queue<string, string>('mails', { key: (to) => to })
+  await using _working = await mails.work(() => 'sent')
+  await (await mails.add('acme')).result()
+  const { id } = await mails.add('acme', { delayMs: 3_600_000 })
+  const { code, stdout } = await run('queue', 'purge', 'mails', '--key', 'acme', '--yes', '--json')
+  expect([code, JSON.parse(stdout)]).toMatchObject([1, { jobs: 1, kept: [{ id }] }])
+})

@@ -3,7 +3,8 @@ import { SAGA_STATES } from '../../blocks/saga/inspect.ts'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { retrySaga, skipStep, undoSaga } from './change-saga.ts'
+import { purge } from '../purge.ts'
+import { restartSaga, retryAll, retrySaga, skipStep, undoSaga } from './change-saga.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
@@ -14,29 +15,50 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     ['dure saga list --state stuck', 'list the sagas that need an operator'],
     ['dure saga show trip/o-17', 'show its steps, waits and retries'],
     ['dure saga retry trip/o-17', 'resume a stuck saga'],
+    ['dure saga retry-all trip --key acme', 'resume all stuck sagas of one key'],
     ['dure saga skip trip/o-17 pay --result 7', 'complete a step that keeps failing'],
     ['dure saga undo trip/o-17', 'cancel it and compensate its steps'],
     ['dure saga events orders,rooms,payments', 'list choreographies by event key'],
     ['dure saga events orders,rooms,payments o-17', 'show one, event by event'],
-  ]).description('sagas: list, show, retry, skip, undo, events')
+  ]).description('sagas: list, show, retry, restart, skip, undo, purge, events')
   saga
     .command('list [saga]')
     .description('list sagas and their states, for one name or for all')
     .addOption(new Option('--state <state>', 'only sagas in this state').choices(SAGA_STATES))
     .option('--key <key>', 'only sagas with this key')
-    .option('--after <id>', 'start after this id, for the next page')
+    .option('--newest-first', 'sort the sagas of each name by start time, not by id')
+    .option('--after <id>', 'start after this id, or this cursor with --newest-first')
     .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000), 100)
     .action((name, _own, command) => listSagas(context, name, command.optsWithGlobals()))
   saga
     .command('show')
     .argument('<saga/id>', '', sagaName)
     .description('show a saga and its steps')
+    .option('--results', 'include the input and the results; --json does not shorten them')
     .action((name, _own, command) => showSaga(context, name, command.optsWithGlobals()))
   saga
     .command('retry')
     .argument('<saga/id>', '', sagaName)
     .description('resume a stuck saga after the cause is fixed')
+    .option('--from <step>', 'also compensate and repeat this step and the later ones')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))
+  saga
+    .command('retry-all <saga>')
+    .description('resume all stuck sagas of one name, or restart its failed ones')
+    .addOption(
+      new Option('--state <state>', 'undone restarts those that were not cancelled')
+        .choices(['stuck', 'undone'])
+        .default('stuck'),
+    )
+    .option('--key <key>', 'only sagas with this key')
+    .option('--from <step>', 'also compensate and repeat this step and the later ones')
+    .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000))
+    .action((name, _own, command) => retryAll(context, name, command.optsWithGlobals()))
+  saga
+    .command('restart')
+    .argument('<saga/id>', '', sagaName)
+    .description('start a compensated saga again, with the same input')
+    .action((name, _own, command) => restartSaga(context, name, command.optsWithGlobals()))
   saga
     .command('skip')
     .argument('<saga/id>', '', sagaName)
@@ -54,6 +76,12 @@ export function addSagaCommands(program: Command, context: CommandContext): void
       'it was cancelled by an administrator',
     )
     .action((name, _own, command) => undoSaga(context, name, command.optsWithGlobals()))
+  saga
+    .command('purge <saga>')
+    .description('permanently delete the ended sagas of one key, with their children and jobs')
+    .requiredOption('--key <key>', 'the key, such as a customer')
+    .option('--yes', 'do not ask for confirmation')
+    .action((name, _own, command) => purge(context, 'saga', name, command.optsWithGlobals()))
   saga
     .command('events')
     .argument('<topics>', 'comma-separated topic names', parseTopicNames)

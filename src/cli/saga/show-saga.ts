@@ -15,11 +15,11 @@ import type { SagaName } from './saga-name.ts'
 export async function showSaga(
   context: CommandContext,
   { saga, id }: SagaName,
-  options: GlobalOptions,
+  options: GlobalOptions & { readonly results?: boolean },
 ): Promise<void> {
-  const { timeoutMs } = options
+  const { timeoutMs, results } = options
   const found = await withStore(context, options, 'saga show', (store) =>
-    readSaga({ store, runtime: nodeTime }, saga, id, { timeoutMs }),
+    readSaga({ store, runtime: nodeTime }, saga, id, { timeoutMs, results }),
   )
   if (found === undefined) {
     say(
@@ -41,6 +41,15 @@ export async function showSaga(
     context,
     `${head}\nversion ${summary.version}, started ${formatAgo(summary.startedAtMs)}${summary.endedAtMs === undefined ? '' : `, ended ${formatAgo(summary.endedAtMs)}`}\n`,
   )
+  const { key, parent, input, result } = summary
+  const facts = {
+    key,
+    parent: parent && `${parent.saga}/${parent.id}`,
+    input: preview(input),
+    result: preview(result),
+  }
+  for (const [title, value] of Object.entries(facts))
+    if (value) await writeData(context, `${style('quiet', title.padEnd(6))}  ${printable(value)}\n`)
   if (summary.trace !== undefined) await writeData(context, `dure trace show ${summary.trace.slice(0, 12)}\n`)
   const columns = ['STEP', '', 'TOOK', ''].map((title) => ({ title, align: 'left' as const }))
   if (steps.length > 0) await writeData(context, `\n${renderTable(columns, steps.map(rowOf), style)}`)
@@ -51,20 +60,24 @@ export async function showSaga(
   await writeData(context, `\n${formatErrorDetails(details).split('\n').map(printable).join('\n')}\n`)
 }
 
+const preview = (value: unknown): string => shortened(JSON.stringify(value))
+
 function rowOf(step: StepState): Cell[] {
-  const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs } = step
+  const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs, child, result } = step
   const notes = [
+    child === undefined ? '' : `child ${child.saga}/${child.id}`,
     jobs === undefined
       ? ''
       : `jobs in ${jobs.queue}: ${jobs.ended === undefined ? jobs.count : `${jobs.ended} of ${jobs.count} ended`}`,
     failures > 0 ? `failed ${failures}×: ${shortened(error)}` : shortened(error),
     dueAtMs === undefined ? '' : `${failures > 0 ? 'retry ' : ''}${formatIn(dueAtMs)}`,
   ]
+  const returned = result === undefined ? '' : ` → ${preview(result)}`
   return [
     { text: printable(name) },
     { text: `${signs[state]} ${state}`, tone: tones[state] },
     { text: endedAtMs === undefined ? '' : formatDuration(endedAtMs - beganAtMs) },
-    { text: printable(notes.filter((note) => note !== '').join('; ')) },
+    { text: printable(notes.filter((note) => note !== '').join('; ') + returned).trimStart() },
   ]
 }
 

@@ -217,3 +217,14 @@ test('each user has its own idempotency keys, and the audit record of a skip nam
   await post('/v1/sagas/trip/runs/a/skip', '{"step":"book","result":1}')
   expect(onAudit.mock.lastCall![0].details).toEqual({ step: 'book' })
 })
+
+test.for([
+  ['/v1/sagas/trip/runs/a/retry', { from: 'book' }],
+  ['/v1/sagas/trip/retry', { state: 'stuck', key: 'acme', limit: 5 }],
+  ['/v1/sagas/trip/purge', { key: 'acme' }],
+  ['/v1/queues/mails/purge', { key: 'acme' }],
+] as const)('the audit record of %s says what was selected', async ([path, details]) => {
+  const onAudit = vi.fn()
+  await (await mount('Hono', { onAudit })).post(path, JSON.stringify(details))
+  expect(onAudit.mock.lastCall![0]).toMatchObject({ operation: { access: 'operate' }, details, status: 200 })
+})

@@ -38,6 +38,8 @@ const AUDITED_FIELDS = [
   'of',
   'id',
   'step',
+  'from',
+  'limit',
 ]
 
 const bodies = new WeakMap<Context, unknown>()

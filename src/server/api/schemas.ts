@@ -109,6 +109,10 @@ export const jsonValue = (description: string): z.ZodType =>
     .refine((value) => value !== undefined, 'it is missing: send any JSON value')
     .meta({ description })
 
+export const purgeRequest = z.strictObject({
+  key: z.string().min(1).meta({ description: 'The key whose data is deleted, such as a customer.' }),
+})
+
 export const changed = z.object({
   changed: z.boolean().meta({
     description: 'False if it does not exist, or is in a state to which the action does not apply.',

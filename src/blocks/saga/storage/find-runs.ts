@@ -73,7 +73,10 @@ export async function* runsById(context: BlockContext, query: RunQuery): AsyncGe
 /** Yields the runs in the lists, newest first. */
 export async function* newestRuns(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
   const { store } = context
-  const usesIndex = await canUseIndex(context, query)
+  // Monitoring polls the failures, so an incomplete index is better for them than a long scan.
+  const usesIndex =
+    (await canUseIndex(context, query)) ||
+    (query.lists.includes('failed') && (await hasManyRuns(store, query)))
   for (let { after, limit } = query; ; limit *= 2) {
     limit = Math.min(limit, RUNS_PER_READ)
     const page = new Set(await (usesIndex ? readIndex : scanPositions)(store, { ...query, after, limit }))
@@ -82,6 +85,11 @@ export async function* newestRuns(context: BlockContext, query: RunQuery): Async
     if (!usesIndex || page.size < limit) return
     after = [...page].at(-1)
   }
+}
+
+async function hasManyRuns(store: KeyValueStore, { saga, call }: RunQuery): Promise<boolean> {
+  const options = { ...call, limit: SCAN_ROWS, valueBytesMax: 0 }
+  return (await readPage(store, prefixRange(rowKey(saga, 'run')), options)).length === SCAN_ROWS
 }
 
 function positionIn({ lists, key }: RunQuery, { id, run }: FoundRun): string | undefined {

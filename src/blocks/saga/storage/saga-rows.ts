@@ -251,6 +251,9 @@ export const markRepaired = (saga: string, id: string): Operation => ({
   value: utf8('{}'),
 })
 
+export const awaitsRepair = ({ stuck, repair }: RunRecord): boolean =>
+  stuck?.phase === 'running' && repair !== undefined && repair.fromOrder === undefined
+
 export function checkSagaId(id: string): void {
   checkKeyPart(
     'the id of a saga',

@@ -12,6 +12,7 @@ import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import { putRun } from './run-index.ts'
 import {
+  awaitsRepair,
   enqueueSaga,
   hasFailed,
   identityOf,
@@ -241,9 +242,9 @@ export async function skipStep(
       )
     }
     const record = readStep(stored, `the step ${step}`)
-    const { phase, stuck, repair } = run
+    const { phase, repair } = run
     const isRewinding = repair?.fromOrder !== undefined
-    const isHeld = stuck?.phase === 'running' && repair !== undefined && !isRewinding
+    const isHeld = awaitsRepair(run)
     const isUndoing = phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld)
     const isOpen = record.end === undefined || (isHeld && hasFailed(record))
     if (isUndoing ? record.undo !== 'asked' : !isOpen) return [undefined, false]

@@ -16,12 +16,13 @@ test('failures come before backlogs, and work that is moving is no finding', () 
       { ...queue, name: 'held', waiting: 1, paused: true },
       { ...queue, name: 'mails', failed: 2, waiting: 3, oldest_wait_ms: 61_000 },
     ],
-    sagas: [{ ...idle, name: 'trip', due: 0, stuck: 4 }],
+    sagas: [{ ...idle, name: 'trip', due: 0, stuck: 4, failed: 3, has_more_failed: false }],
     topics: [{ name: 'orders', events: 5, is_external: false, groups }],
     schedules: [{ name: 'new', when: 'every 1000 ms', runs: [] }],
   }
   expect(findingsOf(blocks, 1_000_000).map(({ what, href }) => `${what} ${href}`)).toEqual([
     'stuckRuns #/sagas/trip?state=stuck',
+    'failedRuns #/sagas/trip?state=failed',
     'failedJobs #/queues/mails?state=failed',
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',

@@ -12,6 +12,7 @@ export interface Finding {
   readonly what:
     | 'failedJobs'
     | 'stuckRuns'
+    | 'failedRuns'
     | 'deadEvents'
     | 'failedSchedule'
     | 'paused'
@@ -64,10 +65,13 @@ function ofQueue({ name, failed, waiting, paused, oldest_wait_ms, is_lower_bound
   ]
 }
 
-function ofSaga({ name, stuck, due, oldest_wait_ms, is_lower_bound }: SagaCounts): Finding[] {
+function ofSaga(saga: SagaCounts): Finding[] {
+  const { name, stuck, failed, has_more_failed, due, oldest_wait_ms, is_lower_bound } = saga
+  const inState = (state: string): string => href(['sagas', name], { state })
   const common = { section: 'sagas', name, isLowerBound: is_lower_bound } as const
   return [
-    { ...common, what: 'stuckRuns', count: stuck, href: href(['sagas', name], { state: 'stuck' }) },
+    { ...common, what: 'stuckRuns', count: stuck, href: inState('stuck') },
+    { ...common, what: 'failedRuns', count: failed, isLowerBound: has_more_failed, href: inState('failed') },
     { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },
   ]
 }

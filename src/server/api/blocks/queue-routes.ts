@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import { type CountedQueue, countQueues, readPerKey } from '../../../blocks/queue/inspect.ts'
-import { nameCursor, pageOf, pageQuery, queueParams } from '../schemas.ts'
+import { nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
 
@@ -111,5 +111,21 @@ export const queueRoutes: readonly Route[] = [
       await dure.queue(params.queue).resume(call)
       return { paused: false }
     },
+  }),
+  route({
+    operationId: 'purgeQueue',
+    method: 'POST',
+    path: '/v1/queues/{queue}/purge',
+    tag,
+    summary: 'Permanently deletes the ended jobs of one key, with their results and dead letters.',
+    description: 'It is not atomic. Repeat it after an error, and once the jobs in `kept` have ended.',
+    access: 'operate',
+    params: queueParams,
+    body: purgeRequest,
+    response: z.object({
+      jobs: z.int(),
+      kept: z.array(z.object({ id: z.string(), state: z.enum(['waiting', 'running']) })).readonly(),
+    }),
+    handle: ({ dure, params, body, call }) => dure.queue(params.queue).purge({ ...body, ...call }),
   }),
 ]

@@ -6,6 +6,7 @@ import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
 import { queueRoutes } from './queue-routes.ts'
 import type { Route } from './route.ts'
+import { sagaOperatorRoutes } from './saga-operator-routes.ts'
 import { sagaRoutes } from './saga-routes.ts'
 import { scheduleRoutes } from './schedule-routes.ts'
 import { topicRoutes } from './topic-routes.ts'
@@ -18,6 +19,7 @@ export const apiRoutes: readonly Route[] = [
   ...jobRoutes,
   ...workerRoutes,
   ...sagaRoutes,
+  ...sagaOperatorRoutes,
   ...consumerRoutes,
   ...lockRoutes,
   ...topicRoutes,

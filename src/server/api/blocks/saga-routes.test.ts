@@ -70,3 +70,48 @@ test('a step is flagged while its compensation fails', async () => {
   await call(`POST ${RUNS}/a/skip`, { step: 'book' })
   expect(await failures()).toBeUndefined()
 })
+
+test('failed runs are paged, read with their results, retried from a step and in bulk, and purged', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  let quote = 'old'
+  const trip = dure.saga(
+    'trip',
+    async (steps) => {
+      const quoted = await steps.step('quote', () => quote)
+      return steps.step('pay', () => (quote === 'old' ? Promise.reject(new Error('bug')) : quoted), {
+        attempts: 1,
+      })
+    },
+    { onError: () => 'stuck' },
+  )
+  await using _worker = await trip.work({ onTrouble() {} })
+  const long = 'b'.repeat(300)
+  for (const id of ['a', long]) {
+    const run = await trip.start(undefined, { id, key: 'acme' })
+    await expect.poll(async () => (await run.state())?.state).toBe('stuck')
+    await dure.advance(1_000)
+  }
+  const list = `GET ${RUNS}?state=stuck&key=acme&newest_first=true&limit=1`
+  const { items, next } = (await call(list)).body
+  expect(items).toMatchObject([{ id: long, awaits_repair: true }])
+  expect((await call(`${list}&cursor=${encodeURIComponent(next)}`)).body).toMatchObject({
+    items: [{ id: 'a' }],
+    next: null,
+  })
+  expect((await call(`GET ${RUNS}/a`)).body.steps[0]).not.toHaveProperty('result')
+  expect((await call(`GET ${RUNS}/a?results=true`)).body.steps[0]).toMatchObject({ result: 'old' })
+
+  quote = 'new'
+  expect((await call(`POST ${RUNS}/a/retry`, { from: 'qoute' })).status).toBe(400)
+  expect((await call(`POST ${RUNS}/a/retry`, { from: 'quote' })).body).toEqual({ changed: true })
+  expect((await call('POST /v1/sagas/trip/retry', { state: 'stuck' })).body).toEqual({ retried: 1 })
+  expect((await call(`GET ${RUNS}/a?wait_ms=60000`)).body.result).toBe('new')
+  expect((await call(`GET ${RUNS}/${long}?wait_ms=60000`)).body.result).toBe('old')
+  expect((await call('POST /v1/sagas/trip/purge', {})).status).toBe(400)
+  expect((await call('POST /v1/sagas/trip/purge', { key: 'acme' })).body).toEqual({
+    runs: 2,
+    jobs: 0,
+    kept: [],
+  })
+})

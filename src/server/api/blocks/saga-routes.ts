@@ -1,9 +1,17 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { sendInTransaction } from '../../../blocks/saga/admin.ts'
-import { countOpenSagas, readSagaPage, readSagaValues, sagaNames } from '../../../blocks/saga/inspect.ts'
+import {
+  countOpenSagas,
+  readSaga,
+  readSagaPage,
+  recentFailures,
+  type SagaSummary,
+  sagaNames,
+} from '../../../blocks/saga/inspect.ts'
 import type { Saga } from '../../../blocks/saga/saga.ts'
 import { assert } from '../../../foundation/assert.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { NotFound } from '../definition.ts'
 import {
   changed,
@@ -12,11 +20,12 @@ import {
   nameCursor,
   pageOf,
   pageQuery,
+  queryChoice,
   resourceName,
   waitQuery,
 } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
-import { contextOf, errorBodyOf, snakeCased } from './conversions.ts'
+import { contextOf, errorBodyOf, previewOf, snakeCased } from './conversions.ts'
 import { transactOnce } from './idempotency.ts'
 import { type Route, route } from './route.ts'
 import { waitForEnd } from './wait-for-end.ts'
@@ -25,12 +34,16 @@ const tag = 'sagas'
 /** The maximum number of saga runs that are counted for one page of the saga list, across all its sagas. */
 const COUNTED_RUNS_MAX = 20_000
 const QUEUES_PER_SAGA_MAX = 20
+const RECENT_MS = 24 * 3_600_000
+const COUNTED_FAILURES_MAX = 100
 
 export const sagaParams = z.strictObject({ saga: resourceName('The name of the saga.') })
 const runId = identifier(
   'The id of the run. Starting it again with the same id does not create a second one.',
 )
-export const runParams = sagaParams.extend({ id: identifier('The id of the run.') })
+// The library allows longer ids than `runId`, and the id of a child includes that of its parent.
+export const runParams = sagaParams.extend({ id: identifier('The id of the run.', 512) })
+export const runKey = z.string().min(1).optional().meta({ description: 'Only the runs with this key.' })
 
 export const signal = z.strictObject({
   name: z.string().min(1).max(128).meta({ description: 'The name that `steps.receive` waits for.' }),
@@ -57,19 +70,29 @@ const sagaCounts = z.object({
   running: z.int(),
   waiting: z.int().meta({ description: 'Waiting for a time or a signal.' }),
   stuck: z.int(),
+  failed: z.int().meta({ description: 'Compensated after an error in the last 24 hours.' }),
+  has_more_failed: z.boolean().meta({ description: 'True if `failed` is a lower bound.' }),
   oldest_wait_ms: z.number(),
   is_lower_bound: z.boolean().meta({ description: 'True if there may be more runs than were counted.' }),
 })
 const sagaPage = pageOf(sagaCounts)
 
-const runState = z.enum(['running', 'waiting', 'undoing', 'done', 'undone', 'stuck'])
-const runSummary = z.object({
-  saga: z.string(),
-  id: z.string(),
+const runName = z.object({ saga: z.string(), id: z.string() })
+export const runState = z.enum(['running', 'waiting', 'undoing', 'done', 'undone', 'stuck'])
+const runSummary = runName.extend({
   version: z.int(),
   key: z.string().optional(),
   generation: z.int().optional().meta({ description: 'How often the run has continued as new.' }),
   state: runState.meta({ description: '`undoing` and `undone`: being compensated, and compensated.' }),
+  awaits_repair: z
+    .boolean()
+    .optional()
+    .meta({ description: 'True if it is stuck because `onError` held it.' }),
+  is_cancelled: z
+    .boolean()
+    .optional()
+    .meta({ description: 'True if `error` is the reason for a cancellation.' }),
+  parent: runName.extend({ step: z.string() }).optional(),
   started_at_ms: z.number(),
   ended_at_ms: z.number().optional(),
   due_at_ms: z.number().optional(),
@@ -94,7 +117,21 @@ const step = z.object({
   }),
   error: z.string().optional(),
   error_details: errorDetails.optional(),
-  jobs: z.object({ queue: z.string(), count: z.int(), ended: z.int().optional() }).optional(),
+  result: z
+    .unknown()
+    .optional()
+    .meta({ description: 'Only with `results=true`. Absent for jobs whose results exceed 1 MB in total.' }),
+  result_preview: z.string().optional().meta({ description: 'The start of the result, as JSON.' }),
+  child: runName.optional(),
+  jobs: z
+    .object({
+      queue: z.string(),
+      count: z.int(),
+      ended: z.int().optional(),
+      id_prefix: z.string().optional().meta({ description: 'The id of a job is this prefix and its index.' }),
+      failed_ids: z.array(z.string()).readonly().optional().meta({ description: 'Up to 20 dead letters.' }),
+    })
+    .optional(),
 })
 const runDetails = runSummary.extend({
   input: z.unknown().optional(),
@@ -119,13 +156,24 @@ export const remoteSaga = (dure: Dure, name: string, version?: number): Saga =>
 
 const NO_RUNS = { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
 
+const summaryBodyOf = ({ errorDetails: _, cursor: __, ...run }: SagaSummary): RunSummary => snakeCased(run)
+
+function readFailures(dure: Dure, saga: string, limit: number, call: CallOptions): Promise<SagaSummary[]> {
+  const context = contextOf(dure)
+  return recentFailures(context, saga, {
+    sinceMs: context.runtime.clock.wallMs() - RECENT_MS,
+    limit,
+    ...call,
+  })
+}
+
 export const sagaRoutes: readonly Route[] = [
   route({
     operationId: 'listSagas',
     method: 'GET',
     path: '/v1/sagas',
     tag,
-    summary: 'Lists the sagas by name, with the number of runs that have not ended.',
+    summary: 'Lists the sagas by name, with the number of runs that have not ended or have failed recently.',
     access: 'view',
     query: pageQuery.extend({ cursor: nameCursor }),
     response: sagaPage,
@@ -145,11 +193,20 @@ export const sagaRoutes: readonly Route[] = [
         { only, queuesMax: QUEUES_PER_SAGA_MAX * only.length, perQueue },
         call,
       )
-      const items = only.map((name) => {
+      const items: SagaCounts[] = []
+      for (const name of only) {
         const counts = open.get(name) ?? NO_RUNS
         const total = counts.due + counts.running + counts.waiting + counts.stuck
-        return { name, ...snakeCased(counts), is_lower_bound: total >= perQueue.limit }
-      })
+        const { length } = await readFailures(dure, name, COUNTED_FAILURES_MAX + 1, call)
+        const failed = Math.min(length, COUNTED_FAILURES_MAX)
+        items.push({
+          name,
+          ...snakeCased(counts),
+          failed,
+          has_more_failed: length > failed,
+          is_lower_bound: total >= perQueue.limit,
+        })
+      }
       return { items, next }
     },
   }),
@@ -178,16 +235,29 @@ export const sagaRoutes: readonly Route[] = [
     params: sagaParams,
     query: pageQuery.extend({
       state: runState.optional(),
-      key: newRun.shape.key.meta({ description: 'Only the runs with this key.' }),
+      key: runKey,
+      newest_first: queryChoice.optional().meta({ description: 'Sorts by start time instead of by id.' }),
     }),
     response: runPage,
-    async handle({ dure, params, query: { cursor, ...filter }, call }) {
-      const page = await readSagaPage(contextOf(dure), params.saga, { ...filter, after: cursor, ...call })
-      return {
-        items: page.sagas.map(({ errorDetails: _, ...run }) => snakeCased(run)),
-        next: page.next ?? null,
-      }
+    async handle({ dure, params, query: { cursor, newest_first, ...filter }, call }) {
+      const options = { ...filter, after: cursor, newestFirst: newest_first === 'true', ...call }
+      const page = await readSagaPage(contextOf(dure), params.saga, options)
+      return { items: page.sagas.map(summaryBodyOf), next: page.next ?? null }
     },
+  }),
+  route({
+    operationId: 'listSagaFailures',
+    method: 'GET',
+    path: '/v1/sagas/{saga}/failures',
+    tag,
+    summary: 'Lists the runs that were compensated after an error in the last 24 hours, latest first.',
+    access: 'read',
+    params: sagaParams,
+    query: pageQuery.pick({ limit: true }),
+    response: runPage.pick({ items: true }),
+    handle: async ({ dure, params, query, call }) => ({
+      items: (await readFailures(dure, params.saga, query.limit, call)).map(summaryBodyOf),
+    }),
   }),
   route({
     operationId: 'getSagaRun',
@@ -197,23 +267,27 @@ export const sagaRoutes: readonly Route[] = [
     summary: 'Returns a run with its input, its steps and its result.',
     access: 'read',
     params: runParams,
-    query: waitQuery,
+    query: waitQuery.extend({
+      results: queryChoice.optional().meta({ description: 'Includes the whole result of each step.' }),
+    }),
     response: runDetails,
     problems: [404],
     async handle({ dure, params: { saga, id }, query, call }) {
-      const handle = remoteSaga(dure, saga).get(id)
-      let run = await handle.state(call)
+      const read = () => readSaga(contextOf(dure), saga, id, { ...call, results: true })
+      let run = await read()
       if (run !== undefined && run.endedAtMs === undefined && query.wait_ms) {
-        await waitForEnd(handle, query.wait_ms, call.signal)
-        run = await handle.state(call)
+        await waitForEnd(remoteSaga(dure, saga).get(id), query.wait_ms, call.signal)
+        run = await read()
       }
       if (run === undefined) throw unknownRun(saga, id)
       return {
         ...snakeCased(run),
-        ...(await readSagaValues(contextOf(dure), saga, id, call)),
         error_details: errorBodyOf(run.errorDetails),
         steps: run.steps.map((each) => ({
           ...snakeCased(each),
+          result: query.results === 'true' ? each.result : undefined,
+          result_preview: previewOf(each.result),
+          jobs: each.jobs && snakeCased(each.jobs),
           error_details: errorBodyOf(each.errorDetails),
         })),
       }
@@ -260,34 +334,6 @@ export const sagaRoutes: readonly Route[] = [
     response: changed,
     handle: async ({ dure, params, body, call }) => ({
       changed: await remoteSaga(dure, params.saga).get(params.id).cancel(body.reason, call),
-    }),
-  }),
-  route({
-    operationId: 'retrySagaRun',
-    method: 'POST',
-    path: '/v1/sagas/{saga}/runs/{id}/retry',
-    tag,
-    summary: 'Resumes a stuck run.',
-    access: 'operate',
-    params: runParams,
-    response: changed,
-    handle: async ({ dure, params, call }) => ({
-      changed: await remoteSaga(dure, params.saga).get(params.id).retry(call),
-    }),
-  }),
-  route({
-    operationId: 'skipSagaStep',
-    method: 'POST',
-    path: '/v1/sagas/{saga}/runs/{id}/skip',
-    tag,
-    summary:
-      'Completes a waiting step with a result, or marks it as compensated if the run is being compensated.',
-    access: 'operate',
-    params: runParams,
-    body: z.strictObject({ step: z.string().min(1).max(1_000), result: z.unknown().optional() }),
-    response: changed,
-    handle: async ({ dure, params, body, call }) => ({
-      changed: await remoteSaga(dure, params.saga).get(params.id).skip(body.step, body.result, call),
     }),
   }),
 ]

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
 import type { QueuePage } from '../../../../server/api/blocks/queue-routes.ts'
-import type { SagaPage } from '../../../../server/api/blocks/saga-routes.ts'
+import type { RunSummary, SagaPage } from '../../../../server/api/blocks/saga-routes.ts'
 import type { DeclaredSchedulePage } from '../../../../server/api/blocks/schedule-routes.ts'
 import type { TopicPage } from '../../../../server/api/blocks/topic-routes.ts'
 import { formatCount } from '../../common/scale.ts'
@@ -8,9 +8,10 @@ import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
 import { localized, messages, shellText } from '../language.tsx'
-import { useApi } from '../shell/api.ts'
+import { runHref, runsRequest } from '../sagas/saga-state.tsx'
+import { type Page, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
-import { Badge, Count, PageHead, span } from '../shell/parts.tsx'
+import { Badge, Count, PageHead, span, Time } from '../shell/parts.tsx'
 import { condition, dashboardState, hasNodes, lostSince, now } from '../state.ts'
 
 const text = localized(overviewMessages)
@@ -156,5 +157,21 @@ const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: 
         {waitMs !== undefined && <small>{text.value.oldest(span(waitMs))}</small>}
       </span>
     </a>
+    {what === 'stuckRuns' && <LatestRuns saga={name} state="stuck" />}
+    {what === 'failedRuns' && <LatestRuns saga={name} state="failed" />}
   </li>
 )
+
+/** The first runs of a finding, with their errors. A viewer may not read them, and sees only the count. */
+function LatestRuns({ saga, state }: { readonly saga: string; readonly state: string }) {
+  const [path, query] = runsRequest(saga, { state })
+  const { found } = useApi<Page<RunSummary>>(path, { ...query, limit: '3' }, INTERVAL_MS)
+  return found?.items.map((run) => (
+    <a key={run.id} class="run" href={runHref(run)}>
+      <b>{run.id}</b>{' '}
+      <span>
+        <span class="clamp">{run.error}</span> <Time ms={run.ended_at_ms} />
+      </span>
+    </a>
+  ))
+}

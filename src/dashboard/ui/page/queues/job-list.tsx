@@ -5,7 +5,8 @@ import { href } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
 import { apiPath } from '../shell/api.ts'
 import { isReadOnly } from '../shell/console-info.ts'
-import { address, hrefWith, navigate } from '../shell/location.ts'
+import { KeyFilter, Search } from '../shell/list-filters.tsx'
+import { address, hrefWith } from '../shell/location.ts'
 import { Count, LinkTabs, Time } from '../shell/parts.tsx'
 import { type Column, PagedTable, usePage } from '../shell/table.tsx'
 import { actionsOf, JobActions, SelectionActions, StateActions } from './job-actions.tsx'
@@ -31,15 +32,9 @@ export function JobList({ queue, counts }: JobListProps) {
   }, [state, key])
   return (
     <section class="job-list" ref={section}>
-      <div class="job-filters">
+      <div class="list-filters">
         <h2>{list.title}</h2>
-        {key !== undefined && <a href={hrefWith({ key: undefined })}>{list.clearKey}</a>}
-        <Search
-          label={job.key}
-          verb={list.filter}
-          applied={key}
-          hrefOf={(typed) => hrefWith({ key: typed || undefined })}
-        />
+        <KeyFilter purgePath={apiPath`/v1/queues/${queue}/purge`} purged="jobs" />
         <Search
           label={job.id}
           verb={list.open}
@@ -63,36 +58,6 @@ export function JobList({ queue, counts }: JobListProps) {
       {/* The key clears the selection when the filter or the page changes. */}
       <JobTable key={href([], address.value.query)} queue={queue} />
     </section>
-  )
-}
-
-interface SearchProps {
-  readonly label: string
-  readonly verb: string
-  readonly applied?: string | undefined
-  readonly isRequired?: boolean
-  readonly hrefOf: (typed: string) => string
-}
-
-function Search({ label, verb, applied = '', isRequired, hrefOf }: SearchProps) {
-  const [typed, setTyped] = useState(applied)
-  useLayoutEffect(() => setTyped(applied), [applied])
-  return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        navigate(hrefOf(typed))
-      }}
-    >
-      <input
-        aria-label={label}
-        placeholder={label}
-        required={isRequired}
-        value={typed}
-        onInput={(event) => setTyped(event.currentTarget.value)}
-      />
-      <button type="submit">{verb}</button>
-    </form>
   )
 }
 

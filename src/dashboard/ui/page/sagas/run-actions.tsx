@@ -35,9 +35,45 @@ const JsonField = ({ title }: { readonly title: string }) => (
   </label>
 )
 
+function FromField({ run }: { readonly run: RunDetails }) {
+  const { retry } = sagaText.value
+  const completed = run.steps.filter(({ state }) => state === 'done')
+  if (!run.awaits_repair || completed.length === 0) return null
+  return (
+    <label>
+      {retry.from}
+      <select name="from">
+        <option value="">{retry.keep}</option>
+        {completed.map(({ name }) => (
+          <option key={name} value={name}>
+            {retry.repeat(name)}
+          </option>
+        ))}
+      </select>
+    </label>
+  )
+}
+
+interface RetryAllProps {
+  readonly saga: string
+  readonly filter: { readonly state: 'stuck' | 'undone'; readonly key: string | undefined }
+}
+
+export function RetryAllButton({ saga, filter }: RetryAllProps) {
+  const { scope, [filter.state]: text } = sagaText.value.retryAll
+  const title = text.title(filter.key === undefined ? saga : scope(saga, filter.key))
+  const run = async (): Promise<string> =>
+    text.done((await send<{ retried: number }>('POST', apiPath`/v1/sagas/${saga}/retry`, filter)).retried)
+  return (
+    <ChangeButton confirm={{ ...text, title }} run={run}>
+      {text.verb}
+    </ChangeButton>
+  )
+}
+
 /** The buttons that apply to a run in its state. */
 export function RunActions({ run }: { readonly run: RunDetails }) {
-  const { signal, retry, cancel } = sagaText.value
+  const { signal, retry, restart, cancel } = sagaText.value
   const hasEnded = run.ended_at_ms !== undefined
   const isCancellable = run.state !== 'undone' && !isCompensating(run)
   return (
@@ -45,10 +81,20 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
       {run.state === 'stuck' && (
         <ChangeButton
           isPrimary
-          confirm={{ ...retry, title: retry.title(run.id) }}
-          run={() => change(run, 'retry').then(() => retry.done(run.id))}
+          confirm={{ ...retry, title: retry.title(run.id), fields: <FromField run={run} /> }}
+          run={(fields) =>
+            change(run, 'retry', { from: fields.get('from') || undefined }).then(() => retry.done(run.id))
+          }
         >
           {retry.verb}
+        </ChangeButton>
+      )}
+      {run.state === 'undone' && run.parent === undefined && (
+        <ChangeButton
+          confirm={{ ...restart, title: restart.title(run.id) }}
+          run={() => change(run, 'restart').then(() => restart.done(run.id))}
+        >
+          {restart.verb}
         </ChangeButton>
       )}
       {!hasEnded && isCancellable && (
@@ -101,16 +147,20 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
 }
 
 /**
- * A button that skips a saga step. It is shown only for a waiting step, or a step whose compensation blocks the run.
+ * A button that skips a saga step. It is shown only for a step whose wait, failure or compensation blocks the run.
  */
 export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
   const { skip } = sagaText.value
   // If the run is stuck but no compensation is failing, as when an `undo` was removed from the code, it is unknown
   // which step blocks it. So offer to skip any step that is not compensated yet.
   const isCandidate =
-    run.state === 'stuck' && step.state !== 'undone' && !run.steps.some(isCompensationFailing)
+    run.state === 'stuck' &&
+    !run.awaits_repair &&
+    step.state !== 'undone' &&
+    !run.steps.some(isCompensationFailing)
   const isCompensation = isCandidate || isCompensationFailing(step)
-  const isBlocking = isCompensation || (step.state === 'waiting' && run.error === undefined)
+  const isHolding = run.awaits_repair && step.state === 'failed'
+  const isBlocking = isCompensation || isHolding || (step.state === 'waiting' && run.error === undefined)
   if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (
     <ChangeButton

@@ -7,7 +7,7 @@ import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { RunActions } from './run-actions.tsx'
-import { RunBadge, sagaText } from './saga-state.tsx'
+import { RunBadge, runHref, sagaText } from './saga-state.tsx'
 import { StepTimeline } from './step-timeline.tsx'
 
 const INTERVAL_MS = 1_000
@@ -35,10 +35,11 @@ export function RunPage({ saga, id }: { readonly saga: string; readonly id: stri
 
 function Run({ run }: { readonly run: RunDetails }) {
   const text = sagaText.value
-  const { started_at_ms, ended_at_ms, due_at_ms, trace } = run
+  const { started_at_ms, ended_at_ms, due_at_ms, trace, key, parent } = run
+  const isCancellation = run.is_cancelled && run.state !== 'stuck'
   return (
     <>
-      {run.error !== undefined && (
+      {run.error !== undefined && !isCancellation && (
         <div class="banner bad">
           <ErrorReport message={run.error} details={run.error_details} />
         </div>
@@ -50,7 +51,9 @@ function Run({ run }: { readonly run: RunDetails }) {
           [text.duration, ended_at_ms !== undefined && duration(ended_at_ms - started_at_ms)],
           [text.waitsFor, run.waits_for.length > 0 && run.waits_for.join(', ')],
           [text.resumes, due_at_ms !== undefined && <Time ms={due_at_ms} />],
-          [text.key, run.key],
+          [text.states.cancelled, isCancellation && run.error],
+          [text.key, key && <a href={href(['sagas', run.saga], { key })}>{key}</a>],
+          [text.parent, parent && <a href={runHref(parent)}>{`${parent.saga}/${parent.id}`}</a>],
           [text.version, run.version],
           [text.generation, run.generation],
           [

@@ -1,11 +1,22 @@
 import type { RunState, RunStep, RunSummary } from '../../../../server/api/blocks/saga-routes.ts'
+import { href, type Query } from '../../view/address.ts'
 import { sagaMessages } from '../../view/messages/saga-messages.ts'
 import { localized } from '../language.tsx'
+import { apiPath } from '../shell/api.ts'
 import { Badge, type Tone } from '../shell/parts.tsx'
 
 export const sagaText = localized(sagaMessages)
 
-export const tones: Readonly<Record<RunState | RunStep['state'], Tone>> = {
+export const runHref = ({ saga, id }: Pick<RunSummary, 'saga' | 'id'>): string =>
+  href(['sagas', saga, 'runs', id])
+
+/** The route and the query of a list of runs. The state `failed` selects the recent failures of all keys. */
+export const runsRequest = (saga: string, { state, key }: Query): readonly [string, Query] =>
+  state === 'failed'
+    ? [apiPath`/v1/sagas/${saga}/failures`, {}]
+    : [apiPath`/v1/sagas/${saga}/runs`, { state, key, newest_first: 'true' }]
+
+export const tones: Readonly<Record<RunState | RunStep['state'] | 'cancelled', Tone>> = {
   running: 'busy',
   waiting: 'warn',
   undoing: 'warn',
@@ -13,6 +24,7 @@ export const tones: Readonly<Record<RunState | RunStep['state'], Tone>> = {
   done: 'good',
   stuck: 'bad',
   failed: 'bad',
+  cancelled: 'neutral',
 }
 
 export const StateBadge = ({ of }: { readonly of: keyof typeof tones }) => (
@@ -28,6 +40,7 @@ export const isCompensating = ({ state, error }: RunSummary): boolean =>
 
 export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
   <>
+    {run.state === 'undone' && <StateBadge of={run.is_cancelled ? 'cancelled' : 'failed'} />}{' '}
     <StateBadge of={run.state} />{' '}
     {run.state === 'waiting' && isCompensating(run) && <StateBadge of="undoing" />}
   </>

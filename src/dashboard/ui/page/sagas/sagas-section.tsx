@@ -1,14 +1,16 @@
-import type { RunState, RunSummary, SagaCounts } from '../../../../server/api/blocks/saga-routes.ts'
+import type { RunSummary, SagaCounts } from '../../../../server/api/blocks/saga-routes.ts'
 import { href } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
 import { apiPath } from '../shell/api.ts'
-import { address, hrefWith, navigate } from '../shell/location.ts'
+import { KeyFilter, Search } from '../shell/list-filters.tsx'
+import { address, hrefWith } from '../shell/location.ts'
 import { Count, LinkTabs, NotFound, PageHead, type SectionProps, span, Time } from '../shell/parts.tsx'
-import { PagedTable, usePage } from '../shell/table.tsx'
+import { type Column, PagedTable, usePage } from '../shell/table.tsx'
+import { RetryAllButton } from './run-actions.tsx'
 import { RunPage } from './run-page.tsx'
-import { RunBadge, sagaText } from './saga-state.tsx'
+import { RunBadge, runHref, runsRequest, sagaText } from './saga-state.tsx'
 
-/** Routes the URLs of the Sagas section: `#/sagas`, `#/sagas/NAME?state=` and `#/sagas/NAME/runs/ID`. */
+/** Routes the URLs of the Sagas section: `#/sagas`, `#/sagas/NAME?state=&key=` and `#/sagas/NAME/runs/ID`. */
 export function SagasSection({ path: [saga, kind, id] }: SectionProps) {
   if (saga === undefined) return <SagaList />
   if (kind === undefined) return <RunList saga={saga} />
@@ -51,6 +53,18 @@ function SagaList() {
           count('waiting'),
           count('stuck'),
           {
+            title: text.recentlyFailed,
+            kind: 'number',
+            cell: ({ name, failed, has_more_failed }) => (
+              <Count
+                of={failed}
+                isLowerBound={has_more_failed}
+                isBad
+                href={href(['sagas', name], { state: 'failed' })}
+              />
+            ),
+          },
+          {
             title: text.oldestWait,
             kind: 'number',
             cell: (saga) => saga.due > 0 && span(saga.oldest_wait_ms),
@@ -61,54 +75,73 @@ function SagaList() {
   )
 }
 
-const STATES: readonly RunState[] = ['running', 'waiting', 'stuck', 'undoing', 'undone', 'done']
+const STATES = ['running', 'waiting', 'stuck', 'failed', 'undoing', 'undone', 'done'] as const
 
 function RunList({ saga }: { readonly saga: string }) {
   const text = sagaText.value
-  const { state } = address.value.query
-  const runHref = (id: string): string => href(['sagas', saga, 'runs', id])
+  const { state, key } = address.value.query
+  const polled = usePage<RunSummary>(...runsRequest(saga, { state, key }))
+  const runs = polled.found?.items ?? []
+  const isFailures = state === 'failed'
+  const titles = { ...text.states, failed: text.recentlyFailed }
+  const columns: readonly (Column<RunSummary> | false)[] = [
+    { title: text.run, kind: 'name', cell: (run) => <a href={runHref(run)}>{run.id}</a> },
+    { title: text.state, cell: (run) => <RunBadge run={run} /> },
+    runs.some((run) => run.key !== undefined) && {
+      title: text.key,
+      cell: ({ key }) =>
+        key && (
+          <a class="job-key" href={href(['sagas', saga], { key })}>
+            {key}
+          </a>
+        ),
+    },
+    isFailures
+      ? { title: text.ended, cell: (run) => <Time ms={run.ended_at_ms} /> }
+      : { title: text.started, cell: (run) => <Time ms={run.started_at_ms} /> },
+    runs.some((run) => run.waits_for.length > 0) && {
+      title: text.waitsFor,
+      kind: 'text',
+      cell: (run) => run.waits_for.slice(0, 3).join(', ') || undefined,
+    },
+    {
+      title: text.error,
+      kind: 'text',
+      cell: ({ error, is_cancelled }) =>
+        error && <span class={`${is_cancelled ? 'quiet' : 'problem'} clamp`}>{error}</span>,
+    },
+  ]
   return (
     <>
       <PageHead title={saga} crumbs={[[shellText.value.sections.sagas, href(['sagas'])]]}>
-        <form
-          class="buttons"
-          onSubmit={(event) => {
-            event.preventDefault()
-            navigate(runHref(String(new FormData(event.currentTarget).get('id'))))
-          }}
-        >
-          <input name="id" required aria-label={text.findRun} placeholder={text.findRun} />
-          <button type="submit">{text.open}</button>
-        </form>
+        {(state === 'stuck' || state === 'undone') && runs.length > 0 && (
+          <RetryAllButton saga={saga} filter={{ state, key }} />
+        )}
       </PageHead>
+      <div class="list-filters">
+        <h2>{text.runs}</h2>
+        <KeyFilter
+          purgePath={apiPath`/v1/sagas/${saga}/purge`}
+          purged="runs"
+          query={isFailures ? { state: 'undone' } : {}}
+        />
+        <Search label={text.findRun} verb={text.open} isRequired hrefOf={(id) => runHref({ saga, id })} />
+      </div>
       <LinkTabs
         label={text.byState}
-        tabs={[undefined, ...STATES].map((each) => ({
-          text: each === undefined ? shellText.value.all : text.states[each],
+        tabs={[undefined, ...STATES.filter((each) => each !== 'failed' || key === undefined)].map((each) => ({
+          text: each === undefined ? shellText.value.all : titles[each],
           href: hrefWith({ state: each }),
           isCurrent: each === state,
         }))}
       />
       <PagedTable
-        of={usePage<RunSummary>(apiPath`/v1/sagas/${saga}/runs`, { state })}
+        of={polled}
         keyOf={({ id }) => id}
         empty={text.noRuns}
-        columns={[
-          { title: text.run, kind: 'name', cell: ({ id }) => <a href={runHref(id)}>{id}</a> },
-          { title: text.state, cell: (run) => <RunBadge run={run} /> },
-          { title: text.started, cell: (run) => <Time ms={run.started_at_ms} /> },
-          {
-            title: text.waitsFor,
-            kind: 'text',
-            cell: (run) => run.waits_for.slice(0, 3).join(', ') || undefined,
-          },
-          {
-            title: text.error,
-            kind: 'text',
-            cell: ({ error }) => error && <span class="problem clamp">{error}</span>,
-          },
-        ]}
+        columns={columns.filter((column) => column !== false)}
       />
+      {isFailures && <p class="footnote">{text.failuresNote}</p>}
     </>
   )
 }

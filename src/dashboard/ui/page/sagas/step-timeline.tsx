@@ -1,13 +1,12 @@
 import { useState } from 'preact/hooks'
 import type { RunDetails, RunStep } from '../../../../server/api/blocks/saga-routes.ts'
 import { formatCount } from '../../common/scale.ts'
-import { href } from '../../view/address.ts'
-import { ErrorReport } from '../shell/error-report.tsx'
 import { Empty } from '../shell/loaded.tsx'
-import { Badge, duration, fullTime, Time } from '../shell/parts.tsx'
+import { Badge, duration, fullTime } from '../shell/parts.tsx'
 import { now } from '../state.ts'
 import { SkipButton } from './run-actions.tsx'
 import { isCompensationFailing, StateBadge, sagaText, tones } from './saga-state.tsx'
+import { StepNotes } from './step-notes.tsx'
 
 const SHOWN_AT_FIRST = 200
 
@@ -61,7 +60,7 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
               <span class="actions">
                 <SkipButton run={run} step={step} />
               </span>
-              <StepNotes step={step} />
+              <StepNotes run={run} step={step} />
             </li>
           )
         })}
@@ -71,33 +70,6 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
           {text.allSteps(formatCount(steps.length))}
         </button>
       )}
-    </div>
-  )
-}
-
-function StepNotes({
-  step: { failures, due_at_ms, jobs, error, error_details },
-}: {
-  readonly step: RunStep
-}) {
-  const text = sagaText.value
-  return (
-    <div class="notes">
-      {failures > 0 && <span>{text.failures(failures)}</span>}
-      {due_at_ms !== undefined && (
-        <span>
-          {text.resumes} <Time ms={due_at_ms} />
-        </span>
-      )}
-      {jobs !== undefined && (
-        <a href={href(['queues', jobs.queue])}>
-          {jobs.queue}:{' '}
-          {jobs.ended === undefined
-            ? text.allJobs(formatCount(jobs.count))
-            : text.jobs(formatCount(jobs.ended), formatCount(jobs.count))}
-        </a>
-      )}
-      {error !== undefined && <ErrorReport message={error} details={error_details} />}
     </div>
   )
 }

@@ -22,6 +22,7 @@ export const overviewMessages = sectionMessages(
     findings: {
       failedJobs: (count: string) => withNoun(count, 'failed job'),
       stuckRuns: (count: string) => withNoun(count, 'stuck run'),
+      failedRuns: (count: string) => `${withNoun(count, 'failed run')} in the last 24 hours`,
       deadEvents: (count: string) => withNoun(count, 'dead letter'),
       failedSchedule: (_: string) => 'The last run failed',
       paused: (count: string) => `Paused, with ${withNoun(count, 'waiting job')}`,
@@ -50,6 +51,7 @@ export const overviewMessages = sectionMessages(
     findings: {
       failedJobs: (count) => `실패한 작업 ${count}개`,
       stuckRuns: (count) => `막힌 실행 ${count}개`,
+      failedRuns: (count) => `최근 24시간 동안 실패한 실행 ${count}개`,
       deadEvents: (count) => `데드 레터 ${count}개`,
       failedSchedule: () => '마지막 실행이 실패했습니다',
       paused: (count) => `멈춤, 대기 중인 작업 ${count}개`,

@@ -51,8 +51,6 @@ export const queueMessages = sectionMessages(
     list: {
       title: 'Jobs',
       byState: 'Jobs by state',
-      filter: 'Filter',
-      clearKey: 'Show all keys',
       open: 'Open',
       none: 'No job matches this filter.',
       select: (id: string) => `Select ${id}`,
@@ -180,8 +178,6 @@ export const queueMessages = sectionMessages(
     list: {
       title: '작업',
       byState: '상태별 작업',
-      filter: '필터',
-      clearKey: '모든 키 보기',
       open: '열기',
       none: '이 필터에 맞는 작업이 없습니다.',
       select: (id) => `${id} 선택`,

@@ -1,3 +1,4 @@
+import { counted } from '../../../../foundation/text/counted.ts'
 import { sectionMessages } from './section-messages.ts'
 
 export const sagaMessages = sectionMessages(
@@ -14,7 +15,16 @@ export const sagaMessages = sectionMessages(
       undone: 'Compensated',
       done: 'Done',
       failed: 'Failed',
+      cancelled: 'Cancelled',
     },
+    recentlyFailed: 'Failed in 24 h',
+    failuresNote:
+      'Up to 50 of the latest failures. The Compensated tab has all of them, and the cancelled runs.',
+    runs: 'Runs',
+    parent: 'Parent',
+    child: 'Child',
+    jobList: 'Jobs',
+    failedJobs: 'Failed jobs',
     byState: 'Runs by state',
     noRuns: 'There are no such runs.',
     run: 'Run',
@@ -55,6 +65,31 @@ export const sagaMessages = sectionMessages(
       title: (id: string) => `Retry ${id}?`,
       detail: 'The run continues where it became stuck. Fix the cause first.',
       done: (id: string) => `Resumed ${id}.`,
+      from: 'Completed steps',
+      keep: 'Keep all results',
+      repeat: (step: string) => `Compensate and repeat from ${step}`,
+    },
+    restart: {
+      verb: 'Restart',
+      title: (id: string) => `Restart ${id}?`,
+      detail: 'The run starts again from its first step, with the same input. Fix the cause first.',
+      done: (id: string) => `Restarted ${id}.`,
+    },
+    retryAll: {
+      scope: (saga: string, key: string) => `${saga} with the key ${key}`,
+      stuck: {
+        verb: 'Retry all',
+        title: (scope: string) => `Retry all stuck runs of ${scope}?`,
+        detail: 'Each run continues where it became stuck. Fix the cause first.',
+        done: (count: number) => `Resumed ${counted(count, 'run')}.`,
+      },
+      undone: {
+        verb: 'Restart all failed',
+        title: (scope: string) => `Restart all failed runs of ${scope}?`,
+        detail:
+          'Each run starts again from its first step, however long ago it failed. Cancelled runs do not.',
+        done: (count: number) => `Restarted ${counted(count, 'run')}.`,
+      },
     },
     cancel: {
       verb: 'Cancel run',
@@ -87,7 +122,15 @@ export const sagaMessages = sectionMessages(
       undone: '보상됨',
       done: '완료',
       failed: '실패',
+      cancelled: '취소됨',
     },
+    recentlyFailed: '24시간 내 실패',
+    failuresNote: '최근 실패를 50개까지 표시합니다. 전체와 취소된 실행은 보상됨 탭에 있습니다.',
+    runs: '실행',
+    parent: '부모',
+    child: '자식',
+    jobList: '작업',
+    failedJobs: '실패한 작업',
     byState: '상태별 실행',
     noRuns: '해당하는 실행이 없습니다.',
     run: '실행',
@@ -128,6 +171,30 @@ export const sagaMessages = sectionMessages(
       title: (id) => `${id}을(를) 재시도할까요?`,
       detail: '막힌 곳에서부터 계속합니다. 먼저 원인을 해결하세요.',
       done: (id) => `${id}을(를) 재개했습니다.`,
+      from: '완료된 단계',
+      keep: '모든 결과 유지',
+      repeat: (step) => `${step} 단계부터 보상하고 다시 실행`,
+    },
+    restart: {
+      verb: '다시 시작',
+      title: (id) => `${id}을(를) 다시 시작할까요?`,
+      detail: '같은 입력으로 첫 단계부터 다시 실행합니다. 먼저 원인을 해결하세요.',
+      done: (id) => `${id}을(를) 다시 시작했습니다.`,
+    },
+    retryAll: {
+      scope: (saga, key) => `${saga}(키 ${key})`,
+      stuck: {
+        verb: '모두 재시도',
+        title: (scope) => `${scope}의 막힌 실행을 모두 재시도할까요?`,
+        detail: '각 실행은 막힌 곳에서부터 계속합니다. 먼저 원인을 해결하세요.',
+        done: (count) => `실행 ${count}개를 재개했습니다.`,
+      },
+      undone: {
+        verb: '실패한 실행 모두 다시 시작',
+        title: (scope) => `${scope}의 실패한 실행을 모두 다시 시작할까요?`,
+        detail: '언제 실패했든 첫 단계부터 다시 실행합니다. 취소된 실행은 제외합니다.',
+        done: (count) => `실행 ${count}개를 다시 시작했습니다.`,
+      },
     },
     cancel: {
       verb: '실행 취소',

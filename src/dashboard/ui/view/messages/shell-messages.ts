@@ -1,3 +1,4 @@
+import { counted } from '../../../../foundation/text/counted.ts'
 import { sectionMessages } from './section-messages.ts'
 
 /** The English and Korean UI strings of the navigation and of the components that all sections share. */
@@ -32,6 +33,17 @@ export const shellMessages = sectionMessages(
     causedBy: 'Caused by:',
     all: 'All',
     days: ' d',
+    keys: { label: 'Key', filter: 'Filter', clear: 'Show all keys' },
+    purge: {
+      verb: 'Purge key',
+      title: (key: string) => `Purge ${key}?`,
+      runs: 'All done and compensated runs with this key are deleted, with their children, jobs and results. This cannot be undone.',
+      jobs: 'All ended jobs with this key are deleted, with their results and dead letters. This cannot be undone.',
+      done: (runs: number | undefined, jobs: number) =>
+        `Deleted ${runs === undefined ? '' : `${counted(runs, 'run')} and `}${counted(jobs, 'job')}.`,
+      kept: (count: number, id: string) =>
+        `Still in use: ${id}${count > 1 ? ` and ${count - 1} more` : ''}. Cancel or wait, and then purge again.`,
+    },
   },
   {
     navigation: '섹션',
@@ -62,5 +74,14 @@ export const shellMessages = sectionMessages(
     causedBy: '원인:',
     all: '전체',
     days: '일',
+    keys: { label: '키', filter: '필터', clear: '모든 키 보기' },
+    purge: {
+      verb: '키 영구 삭제',
+      title: (key) => `${key}의 데이터를 영구 삭제할까요?`,
+      runs: '이 키의 완료되거나 보상된 실행을 자식, 작업, 결과와 함께 모두 삭제합니다. 되돌릴 수 없습니다.',
+      jobs: '이 키의 종료된 작업을 결과, 데드 레터와 함께 모두 삭제합니다. 되돌릴 수 없습니다.',
+      done: (runs, jobs) => `${runs === undefined ? '' : `실행 ${runs}개와 `}작업 ${jobs}개를 삭제했습니다.`,
+      kept: (count, id) => `${id} 등 ${count}개는 아직 사용 중입니다. 취소하거나 기다린 뒤 다시 삭제하세요.`,
+    },
   },
 )
