@@ -1,3 +1,4 @@
+import { startCollector } from '../blocks/blob/collect.ts'
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { monitorOf } from '../blocks/core/monitor.ts'
@@ -44,6 +45,7 @@ export class Components {
   readonly #services = new Map<string, Service>()
   #reservations: Reservations | undefined
   #remoteConsumers: RemoteConsumers | undefined
+  #isCollectingBlobs = false
 
   /**
    * If `externalLog` (such as Kafka) is given, topics are stored there instead of in the store. `close` closes it too.
@@ -88,6 +90,11 @@ export class Components {
     const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
     this.#services.set(name, service)
     return service
+  }
+
+  startBlobCollector(): void {
+    if (!this.#isCollectingBlobs) startCollector(this.context)
+    this.#isCollectingBlobs = true
   }
 
   get reservations(): Reservations {

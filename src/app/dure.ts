@@ -1,5 +1,7 @@
 // Long because it is the one entry to every block, and each method documents its guarantee.
 
+import type { BlobsOptions } from '../blocks/blob/blob-types.ts'
+import { Blobs } from '../blocks/blob/blobs.ts'
 import type { Around } from '../blocks/core/around.ts'
 import type { BlockContext, BlockRuntime } from '../blocks/core/block-context.ts'
 import type { Claim } from '../blocks/core/claim/claim.ts'
@@ -267,6 +269,13 @@ export class Dure implements AsyncDisposable {
   /** Returns a rate limiter that allows each key `count` calls per `perMs`. See `Limiter`. The call writes nothing. Names are as for `keyspace`. */
   limiter(name: string, options: LimiterOptions): Limiter {
     return new Limiter(this.#components, name, options)
+  }
+
+  /** Returns a store for large values, which are streamed. See `Blobs`. Names are as for `keyspace`, with up to 52 characters. */
+  blobs<Metadata = unknown>(name: string, options?: BlobsOptions<Metadata>): Blobs<Metadata> {
+    const blobs = new Blobs(this.#context, name, options)
+    this.#components.startBlobCollector()
+    return blobs
   }
 
   /** Returns a topic: an ordered log of events for publish/subscribe. The call writes nothing. Names are as for `keyspace`. */

@@ -20,6 +20,17 @@ export {
   open,
 } from '../app/open.ts'
 export { type SendTracesOptions, sendTraces } from '../app/send-traces.ts'
+export type {
+  BlobInfo,
+  BlobListOptions,
+  BlobPruneOptions,
+  BlobPutOptions,
+  BlobReadOptions,
+  BlobSource,
+  BlobsOptions,
+  StoredBlob,
+} from '../blocks/blob/blob-types.ts'
+export type { Blobs } from '../blocks/blob/blobs.ts'
 export type { Around, HandlerCall } from '../blocks/core/around.ts'
 export type { BlockRuntime } from '../blocks/core/block-context.ts'
 export type { Claim } from '../blocks/core/claim/claim.ts'

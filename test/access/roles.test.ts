@@ -215,6 +215,18 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
       1,
     )
   },
+  async 'writer:+blob/models'(dure) {
+    await node.admin.blobs('models', { copies: 1 }).put('old', [])
+    const models = dure.blobs('models', { copies: 1, graceMs: 0 })
+    await models.put('new', new Uint8Array(100_000), { ttlMs: 600_000 })
+    expect(await models.prune({ keepLast: 1 })).toEqual(['old'])
+    await models.collect()
+  },
+  async 'reader:+blob/models'(dure) {
+    const models = dure.blobs('models')
+    expect(await (await models.get('new'))!.bytes()).toHaveLength(100_000)
+    expect(await collect(models.list())).toHaveLength(1)
+  },
   async 'writer:+stream/carts'(dure) {
     const carts = cartsOf(dure)
     for (const idempotencyKey of ['k', 'k', 'l'])

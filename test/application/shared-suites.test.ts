@@ -6,6 +6,7 @@ import { TestProcess } from '../../src/proof/application/test-process.ts'
 import { TestWorld } from '../../src/proof/application/test-world.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
 import { around, aroundSuite } from '../blocks/around-suite.ts'
+import { blobSuite } from '../blocks/blob-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
@@ -63,6 +64,7 @@ describe('testDure passes the suites of the blocks', () => {
   aroundSuite(() => dure)
   indexSuite(() => [dure, dure])
   getManySuite(() => [dure, dure])
+  describe('blobs', () => blobSuite(() => [dure, dure]))
   scheduleSuite(() => [dure, dure])
   topicSuite(() => dure)
 })

@@ -7,6 +7,7 @@ import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from '../promises/eventually.ts'
 import { around, aroundSuite } from './around-suite.ts'
+import { blobSuite } from './blob-suite.ts'
 import { contentionSuite } from './contention-suite.ts'
 import { getManySuite } from './get-many-suite.ts'
 import { indexSuite } from './index-suite.ts'
@@ -36,6 +37,7 @@ describe('in a directory', PATIENT, () => {
   contentionSuite(() => [dure, dure])
   indexSuite(() => [dure, dure])
   getManySuite(() => [dure, dure])
+  describe('blobs', () => blobSuite(() => [dure, dure]))
   describe('job control', () => jobControlSuite(() => [dure, dure]))
   describe('remote workers', () => remoteWorkerSuite(() => [dure, dure]))
   sagaSuite(() => [dure, dure])
@@ -56,6 +58,8 @@ describe('on a cluster', PATIENT, () => {
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)
+  describe('blobs', () => blobSuite(() => clients))
+  describe('blobs with their own replicas', () => blobSuite(() => clients, { acknowledge: 2 }))
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)

@@ -4,6 +4,7 @@ import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { around, aroundSuite } from '../blocks/around-suite.ts'
+import { blobSuite } from '../blocks/blob-suite.ts'
 import { contentionSuite } from '../blocks/contention-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
@@ -36,6 +37,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)
+  describe('blobs', () => blobSuite(() => clients))
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
@@ -199,6 +201,7 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   contentionSuite(() => clients)
   indexSuite(() => clients)
   getManySuite(() => clients)
+  describe('blobs', () => blobSuite(() => clients))
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)

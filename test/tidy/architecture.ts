@@ -153,6 +153,7 @@ export const operatorTools = {
     // Work that a node or a command performs for a block.
     'src/blocks/link/replicate-changes.ts',
     'src/blocks/link/fenced-peer.ts',
+    'src/blocks/blob/collect.ts',
     'src/blocks/topic/abandoned-topics.ts',
     'src/blocks/topic/retention-requests.ts',
     'src/sql/two-phase/pending-branches.ts',
@@ -205,6 +206,8 @@ export const pureModules: readonly string[] = [
 /** Files that use a part of another module of Node that has no effect on a seeded run. */
 export const pureUses: Readonly<Record<string, string>> = {
   // These only hash.
+  'src/blocks/blob/download.ts': 'node:crypto',
+  'src/blocks/blob/upload.ts': 'node:crypto',
   'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
   'src/blocks/service/derived-keys.ts': 'node:crypto',

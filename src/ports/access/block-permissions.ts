@@ -1,4 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { blobKeyspace } from '../key-value/blob-keys.ts'
 import { type Access, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
 export const RELAY_ELECTION = 'dure-outbox'
@@ -62,6 +63,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
     ...versionsOf(name, access),
   ],
   '+limiter': (name, access) => [rowsOf('+priority\0+limiter', name, access)],
+  '+blob': (name, access) => [keysWithPrefix(blobKeyspace(withSuffixes(name, '\0').slice(0, -1)), access)],
   '+service': (name, access) => [rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
   // A role for a sharded database needs the status rows of its shards. Those rows are keyed by each shard's address

@@ -1,4 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
+import { blobStoreOf } from '../key-value/blob-keys.ts'
 import { RELAY_ELECTION } from './block-permissions.ts'
 import type { Access } from './permission.ts'
 
@@ -9,6 +10,8 @@ import type { Access } from './permission.ts'
 export function missingRole(key: Uint8Array, access: Access): string | undefined {
   const [space = '', given = ''] = text(key).split('\0')
   const isWrite = access === 'write' || access === 'append'
+  const blobs = blobStoreOf(space)
+  if (blobs !== undefined) return `${isWrite ? 'writer' : 'reader'}:+blob/${blobs || '*'}`
   if (space === 'dure-holds') return 'participant'
   if (/^[a-z][a-z0-9-]*$/.test(space))
     return `${isWrite ? 'writer' : access === 'watch' ? 'watcher' : 'reader'}:${space}/*`

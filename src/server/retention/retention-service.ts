@@ -1,3 +1,4 @@
+import { COLLECTION_INTERVAL_MS, collectAll } from '../../blocks/blob/collect.ts'
 import { SWEEP_INTERVAL_MS, sweepTopics } from '../../blocks/topic/abandoned-topics.ts'
 import { retentionRequests, serveRetentionRequest } from '../../blocks/topic/retention-requests.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
@@ -22,13 +23,15 @@ const CONCURRENCY = 8
 
 /**
  * Deletes events that are older than a topic's retention time (`keepMs`), on behalf of publishers that have no
- * permission to delete them. It runs only while this node is the Raft leader.
+ * permission to delete them, and the unused chunks of blobs. It runs only while this node is the Raft leader.
  */
 export class RetentionService {
   readonly #dependencies: RetentionDependencies
   readonly #running = new Set<string>()
   readonly #timer = setInterval(() => void this.#poll(), POLL_MS).unref()
   readonly #sweepTimer = setInterval(() => this.#sweep(), SWEEP_INTERVAL_MS).unref()
+  readonly #blobTimer = setInterval(() => void this.#collectBlobs(), COLLECTION_INTERVAL_MS).unref()
+  #isCollecting = false
   #isPolling = false
   #isClosed = false
 
@@ -44,12 +47,21 @@ export class RetentionService {
     this.#isClosed = true
     clearInterval(this.#timer)
     clearInterval(this.#sweepTimer)
+    clearInterval(this.#blobTimer)
   }
 
   #sweep(): void {
     const { store, isLeading } = this.#dependencies
     if (isLeading())
       sweepTopics({ store, runtime: nodeTime }).catch((error: unknown) => this.#warn({ error }))
+  }
+
+  async #collectBlobs(): Promise<void> {
+    const { store, isLeading } = this.#dependencies
+    if (this.#isCollecting || !isLeading()) return
+    this.#isCollecting = true
+    await collectAll({ store, runtime: nodeTime }).catch((error: unknown) => this.#warn({ error }))
+    this.#isCollecting = false
   }
 
   async #poll(): Promise<void> {

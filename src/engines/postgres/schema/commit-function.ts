@@ -2,7 +2,7 @@ import { changeMarksSql } from './change-marks.ts'
 import { claimSql } from './claim.ts'
 import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
 import { isStaleSnapshotPossibleSql } from './lock-function.ts'
-import { compareSql, operationsSql } from './operations.ts'
+import { compareSql, IS_IN_FEED, operationsSql } from './operations.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 
 /** Returns the SQL that creates the store's state machine. `schema` is a quoted identifier. */
@@ -112,7 +112,7 @@ begin
     end if;
     answers := array_append(answers, result);
   end loop;
-  if cardinality(changes) > 0 then insert into ${schema}.change select * from unnest(changes); end if;
+  if cardinality(changes) > 0 then insert into ${schema}.change select * from unnest(changes) where ${IS_IN_FEED}; end if;
 
   ${cleanUpSql(schema)}
 

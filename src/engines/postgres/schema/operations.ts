@@ -1,8 +1,13 @@
+import { BLOB_KEYSPACE_PREFIX } from '../../../ports/key-value/blob-keys.ts'
+
 // Fragments of the SQL function `apply_requests`, which evaluate the commit held in the variable `request`. Short lists of
 // comparisons or operations are handled row by row, because a set-based statement has a higher start-up cost.
 
 const SET_BASED_COMPARISONS_MIN = 3
 const SET_BASED_OPERATIONS_MIN = 6
+
+/** An SQL condition on `key`. The change feed omits the rows of blobs, because it would hold a second copy of each chunk. */
+export const IS_IN_FEED = `substr(key, 1, ${BLOB_KEYSPACE_PREFIX.length}) <> '${BLOB_KEYSPACE_PREFIX}'::bytea`
 
 /**
  * Returns SQL that evaluates a commit's comparisons. It sets the variable `holds` to whether all of them pass, and
@@ -82,7 +87,8 @@ const setBasedSql = (schema: string): string => `
           from operation
         ), feed as (
           insert into ${schema}.change
-            select at_commit, row_number() over (), key, value from outcome where was_present or value is not null
+            select at_commit, row_number() over (), key, value from outcome
+            where (was_present or value is not null) and ${IS_IN_FEED}
         )
         select array_agg(was_present), array_agg(key), count(*) filter (where was_present or value is not null)
           into existed, operation_keys, place from outcome;`

@@ -1,0 +1,124 @@
+import { detached } from '../../foundation/detached.ts'
+import type { Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { absent } from '../../ports/key-value/version.ts'
+import { type BlockContext, housekeepingTimers, pause } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
+import { errorText } from '../core/error-text.ts'
+import { closable } from '../core/graceful-close.ts'
+import { logOf } from '../core/monitor.ts'
+import { logMalformed } from '../core/rows/parse-row.ts'
+import { readPages } from '../core/rows/read-pages.ts'
+import { BlobRows, parseOwner } from './blob-rows.ts'
+import { listBlobStores } from './inspect.ts'
+
+const FIRST_COLLECTION_MS = 1_000
+export const COLLECTION_INTERVAL_MS = 60_000
+/** Small, because other writes wait while the store frees the chunks. */
+const DELETIONS_PER_COMMIT = 16
+
+/** Collects at intervals until the client is closed. */
+export function startCollector(context: BlockContext): void {
+  // A cluster's leader collects for its clients, whose roles may not cover all blobs.
+  if (context.store.guarantees.engine === 'remote') return
+  const closed = new AbortController()
+  const { signal } = closed
+  closable(context, 'blobs', { stop: async () => closed.abort(), release: () => {} })
+  void detached(async () => {
+    await pause(housekeepingTimers(context.runtime, 0), FIRST_COLLECTION_MS, signal)
+    while (!signal.aborted) {
+      let dueInMs = 0
+      try {
+        dueInMs = await collectAll(context)
+      } catch (error) {
+        // A user without access to all blobs leaves them to other processes.
+        if (hasCode(error, 'forbidden') || hasCode(error, 'closed')) return
+        warnOfFailure(context, 'blobs', error)
+      }
+      await pause(housekeepingTimers(context.runtime, dueInMs), COLLECTION_INTERVAL_MS, signal)
+    }
+  })
+}
+
+/** Calls `collect` for every blob store. An error of one is thrown after the others were collected. */
+export async function collectAll(context: BlockContext): Promise<number> {
+  const errors: unknown[] = []
+  let dueInMs = Number.POSITIVE_INFINITY
+  for (const name of await listBlobStores(context.store)) {
+    try {
+      dueInMs = Math.min(dueInMs, await collect(new BlobRows(context, name, {})))
+    } catch (error) {
+      errors.push(error)
+    }
+  }
+  if (errors.length > 0) throw errors[0]
+  return dueInMs
+}
+
+/** Collects as part of another call, whose result does not depend on it. */
+export const collectOrWarn = (rows: BlobRows): Promise<unknown> =>
+  collect(rows).catch((error) => rows.call.signal?.aborted || warnOfFailure(rows.context, rows.where, error))
+
+const warnOfFailure = (context: BlockContext, where: string, err: unknown): void =>
+  logOf(context).warn(
+    { event: 'retrying', where, err },
+    `${where}: cannot delete unused chunks, and will retry: ${errorText(err)}`,
+  )
+
+/** Deletes the chunks that no blob, upload or reader needs. Returns the time until more may be due. */
+export async function collect(rows: BlobRows): Promise<number> {
+  const { store, runtime } = rows.context
+  const options = { ...rows.call, limit: 100 }
+  const skipMalformed = (error: unknown): void => {
+    if (!hasCode(error, 'corrupt')) throw error
+    logMalformed(rows.context, rows.where)(error)
+  }
+  let dueInMs = Number.POSITIVE_INFINITY
+  for await (const page of readPages(store, rows.uploads(), options)) {
+    await Promise.all(page.map((row) => endIfAbandoned(rows, row).catch(skipMalformed)))
+    dueInMs = 0
+  }
+  const nowMs = runtime.clock.wallMs()
+  for await (const page of readPages(store, rows.queue, options)) {
+    for (const row of page) {
+      if (rows.dueAtMs(row) > nowMs) return Math.min(dueInMs, rows.dueAtMs(row) - nowMs)
+      await removeIfUnused(rows, row).catch(skipMalformed)
+      dueInMs = 0
+    }
+  }
+  return dueInMs
+}
+
+async function endIfAbandoned(rows: BlobRows, row: StoredRow): Promise<void> {
+  const { store } = rows.context
+  const { key, version } = row
+  const upload = parseOwner(row)
+  const hold = rows.hold(upload.id)
+  if ((await store.get(hold, rows.call)).exists) return
+  // A comparison fails if the upload has continued or finished meanwhile.
+  const comparisons = [
+    { key, version },
+    { key: hold, version: absent },
+  ]
+  await store.commit(
+    { comparisons, operations: [{ kind: 'delete', key }, ...rows.retire(upload, 0)] },
+    rows.call,
+  )
+}
+
+async function removeIfUnused(rows: BlobRows, row: StoredRow): Promise<void> {
+  const { store } = rows.context
+  const { key, id } = parseOwner(row)
+  // The queue's times come from clients' clocks. Only the store decides whether a TTL or a grace period has ended.
+  if ((await rows.readManifest(key)).manifest?.id === id) return
+  if ((await store.get(rows.hold(id), rows.call)).exists) return
+  for await (const operations of chunkDeletions(rows, id, 0)) await store.commit({ operations }, rows.call)
+  await store.delete(row.key, rows.call)
+}
+
+/** Yields the commits that delete the chunks from the index `from` on, last first, so that a retry has less to do. */
+export async function* chunkDeletions(rows: BlobRows, id: string, from: number): AsyncGenerator<Operation[]> {
+  for (let end = await rows.chunksEnd(id); end > from; end -= DELETIONS_PER_COMMIT) {
+    const length = Math.min(DELETIONS_PER_COMMIT, end - from)
+    yield Array.from({ length }, (_, i) => ({ kind: 'delete', key: rows.chunk(id, end - 1 - i) }))
+  }
+}
