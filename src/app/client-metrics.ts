@@ -1,3 +1,4 @@
+import type { CacheState } from '../blocks/cache/cache-state.ts'
 import { aborted, type BlockContext } from '../blocks/core/block-context.ts'
 import { errorText } from '../blocks/core/error-text.ts'
 import { checkHealth, type Health, PROBE_TIMEOUT_MS } from '../blocks/core/health.ts'
@@ -60,9 +61,22 @@ const healthMetrics = ({ connection: { state, latencyMs }, workers }: Health): M
 ]
 
 /** What only this process knows. Queries add these up over all processes. */
-const processCounters = ({ transactions: { counts }, locks }: Components): Metric[] => [
+const processCounters = ({ transactions: { counts }, locks, caches }: Components): Metric[] => [
   counter('dure_transactions_total', 'Finished calls of transact.', counts.transactions),
   counter('dure_transaction_runs_total', 'Runs of transactions, including retries.', counts.transactionRuns),
   counter('dure_locks_acquired_total', 'Acquired locks.', locks.counts.locks),
   counter('dure_lock_wait_seconds_total', 'Time spent acquiring locks.', locks.counts.lockWaitMs / 1_000),
+  ...[...caches.values()].flatMap(cacheCounters),
 ]
+
+function cacheCounters({ name: cache, stats }: CacheState): Metric[] {
+  const { hits: hit, localHits: local, staleHits: stale, misses: miss, bypasses: bypass } = stats
+  return [
+    ...Object.entries({ hit, local, stale, miss, bypass }).map(([result, count]) =>
+      counter('dure_cache_lookups_total', 'Calls of get and getOrCompute.', count, { cache, result }),
+    ),
+    counter('dure_cache_computations_total', 'Started computations.', stats.computations, { cache }),
+    counter('dure_cache_failures_total', 'Computations that threw or timed out.', stats.failures, { cache }),
+    counter('dure_cache_evictions_total', 'Values evicted for the size limit.', stats.evictions, { cache }),
+  ]
+}

@@ -1,4 +1,5 @@
 import { startCollector } from '../blocks/blob/collect.ts'
+import { CacheState } from '../blocks/cache/cache-state.ts'
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { monitorOf } from '../blocks/core/monitor.ts'
@@ -14,6 +15,7 @@ import { RemoteConsumers } from '../blocks/topic/remote/remote-consumers.ts'
 import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import type { TopicContext } from '../blocks/topic/topic-context.ts'
 import { Transactions } from '../blocks/transaction/transact.ts'
+import { checkResourceName } from '../foundation/resource-name.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
 import { validateCloseOptions } from '../ports/key-value/validation.ts'
 import { loadDriverPackage } from '../runtime/node/load-driver.ts'
@@ -40,6 +42,7 @@ export class Components {
   readonly takes: TakeBatcher
   readonly databases: DatabaseFactory
   readonly eventStoreCounts: EventStoreCounts = { snapshotsLeftOut: 0 }
+  readonly caches = new Map<string, CacheState>()
   readonly #externalLog: ExternalLog | undefined
   readonly #outbox: Outbox | undefined
   readonly #services = new Map<string, Service>()
@@ -97,6 +100,12 @@ export class Components {
     this.#isCollectingBlobs = true
   }
 
+  cache(name: string): CacheState {
+    checkResourceName('cache', name)
+    if (!this.caches.has(name)) this.caches.set(name, new CacheState(this.context, name))
+    return this.caches.get(name)!
+  }
+
   get reservations(): Reservations {
     this.#reservations ??= new Reservations(this.context, this.session)
     return this.#reservations
@@ -121,6 +130,10 @@ export class Components {
     const startMs = clock.monotonicMs()
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
+    // Caches close after the workers, whose handlers may use them.
+    const graceMs = startMs + timeoutMs - clock.monotonicMs()
+    if (this.caches.size > 0)
+      await Promise.all([...this.caches.values()].map((cache) => cache.close(graceMs)))
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
     const leftMs = Math.max(

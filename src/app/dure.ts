@@ -2,6 +2,8 @@
 
 import type { BlobsOptions } from '../blocks/blob/blob-types.ts'
 import { Blobs } from '../blocks/blob/blobs.ts'
+import { Cache } from '../blocks/cache/cache.ts'
+import type { CacheOptions } from '../blocks/cache/cache-options.ts'
 import type { Around } from '../blocks/core/around.ts'
 import type { BlockContext, BlockRuntime } from '../blocks/core/block-context.ts'
 import type { Claim } from '../blocks/core/claim/claim.ts'
@@ -264,6 +266,11 @@ export class Dure implements AsyncDisposable {
    */
   elect(name: string, run: (lead: Claim) => unknown, options?: ElectOptions): Candidate {
     return elect(this.#context, this.#components.session, name, run, options)
+  }
+
+  /** Returns a cache of computed values. See `Cache`. The call writes nothing. Names are as for `keyspace`. */
+  cache<Value = unknown>(name: string, options: CacheOptions<Value>): Cache<Value> {
+    return new Cache<Value>(this.#components.cache(name), options)
   }
 
   /** Returns a rate limiter that allows each key `count` calls per `perMs`. See `Limiter`. The call writes nothing. Names are as for `keyspace`. */

@@ -25,6 +25,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./export/export-command.ts')).addExportCommand,
     async () => (await import('./keyspace/keyspace-commands.ts')).addKeyspaceCommands,
     async () => (await import('./index/index-commands.ts')).addIndexCommands,
+    async () => (await import('./cache/cache-commands.ts')).addCacheCommands,
   ],
   'Locks, elections and rate limits:': [
     async () => (await import('./lock/lock-commands.ts')).addLockCommands,

@@ -31,6 +31,9 @@ export type {
   StoredBlob,
 } from '../blocks/blob/blob-types.ts'
 export type { Blobs } from '../blocks/blob/blobs.ts'
+export type { Cache, Compute, LookupOptions } from '../blocks/cache/cache.ts'
+export type { CacheOptions } from '../blocks/cache/cache-options.ts'
+export type { CacheStats } from '../blocks/cache/cache-state.ts'
 export type { Around, HandlerCall } from '../blocks/core/around.ts'
 export type { BlockRuntime } from '../blocks/core/block-context.ts'
 export type { Claim } from '../blocks/core/claim/claim.ts'

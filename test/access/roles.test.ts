@@ -227,6 +227,16 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     expect(await (await models.get('new'))!.bytes()).toHaveLength(100_000)
     expect(await collect(models.list())).toHaveLength(1)
   },
+  async 'writer:+cache/answers'(dure) {
+    const answers = dure.cache('answers', { ttlMs: 600_000, storeTimeoutMs: 30_000 })
+    await answers.set('a', 1)
+    expect(await answers.clear()).toBe(1)
+    expect(await answers.getOrCompute('a', () => 2)).toBe(2)
+  },
+  async 'reader:+cache/answers'(dure) {
+    const answers = dure.cache('answers', { ttlMs: 600_000, storeTimeoutMs: 30_000 })
+    expect(await answers.getOrCompute('a', () => 3)).toBe(2)
+  },
   async 'writer:+stream/carts'(dure) {
     const carts = cartsOf(dure)
     for (const idempotencyKey of ['k', 'k', 'l'])

@@ -7,6 +7,7 @@ import { TestWorld } from '../../src/proof/application/test-world.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
 import { around, aroundSuite } from '../blocks/around-suite.ts'
 import { blobSuite } from '../blocks/blob-suite.ts'
+import { cacheSuite } from '../blocks/cache-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
@@ -61,6 +62,7 @@ describe('testDure passes the suites of the blocks', () => {
   })
   queueSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  cacheSuite(() => [dure, dure])
   aroundSuite(() => dure)
   indexSuite(() => [dure, dure])
   getManySuite(() => [dure, dure])

@@ -8,6 +8,7 @@ import { ProcessCluster } from '../../src/proof/clusters/processes/process-clust
 import { eventually } from '../promises/eventually.ts'
 import { around, aroundSuite } from './around-suite.ts'
 import { blobSuite } from './blob-suite.ts'
+import { cacheSuite } from './cache-suite.ts'
 import { contentionSuite } from './contention-suite.ts'
 import { getManySuite } from './get-many-suite.ts'
 import { indexSuite } from './index-suite.ts'
@@ -33,6 +34,7 @@ describe('in a directory', PATIENT, () => {
   queueSuite(() => [dure, dure])
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  cacheSuite(() => [dure, dure])
   aroundSuite(() => dure)
   contentionSuite(() => [dure, dure])
   indexSuite(() => [dure, dure])
@@ -54,6 +56,7 @@ describe('on a cluster', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  cacheSuite(() => clients)
   aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)

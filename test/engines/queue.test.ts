@@ -5,6 +5,7 @@ import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { around, aroundSuite } from '../blocks/around-suite.ts'
 import { blobSuite } from '../blocks/blob-suite.ts'
+import { cacheSuite } from '../blocks/cache-suite.ts'
 import { contentionSuite } from '../blocks/contention-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
@@ -33,6 +34,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  cacheSuite(() => clients)
   aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)
@@ -197,6 +199,7 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  cacheSuite(() => clients)
   aroundSuite(() => clients[1])
   contentionSuite(() => clients)
   indexSuite(() => clients)

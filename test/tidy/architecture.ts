@@ -239,6 +239,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   'cassandra-driver': ['src/engines/cassandra'],
   commander: ['src/cli', 'src/server'],
   croner: ['src/blocks/schedule'],
+  'lru-cache': ['src/blocks/cache'],
   'cross-spawn': ['src/runtime/node/platform'],
   'csv-parse': ['src/transfer/formats'],
   'csv-stringify': ['src/transfer/formats'],

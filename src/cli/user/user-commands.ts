@@ -99,6 +99,7 @@ const ROLES = [
   ['writer:+schedule/tick', 'runs or removes a schedule or a reconciliation'],
   ['writer:+limiter/api', 'takes from a rate limiter, and resets its keys'],
   ['writer:+blob/models', 'stores, reads and deletes blobs'],
+  ['writer:+cache/answers', 'reads, computes and deletes the values of a cache'],
   ['writer:+stream/carts', 'decides, loads and subscribes in an event store'],
   ['writer:+projection/totals', 'runs and reads a projection; its source needs a reader role'],
   ['reader:+saga/trip', 'only reads a saga; likewise +topic, +queue, +schedule, +stream and +projection'],

@@ -54,6 +54,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
     case '+breaker':
       return `caller:${name}`
     case '+limiter':
+    case '+cache':
     case '+saga':
     case '+schedule':
     case '+stream':

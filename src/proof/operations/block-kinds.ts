@@ -113,6 +113,17 @@ const limiter: DataKind = {
   has: async ({ dure }, name, id) => (await limiterOf(dure, name).take(`${id}`, { cost: 0 })).remaining === 0,
 }
 
+const cacheOf = (dure: Dure, name: string) =>
+  dure.cache<number>(name, { ttlMs: LONG_TTL_MS, storeTimeoutMs: 60_000 })
+
+const cache: DataKind = {
+  name: 'cached',
+  title: 'cache',
+  spaces: ['+cache'],
+  write: ({ dure }, name, id) => cacheOf(dure, name).set(`${id}`, id),
+  has: async ({ dure }, name, id) => (await cacheOf(dure, name).get(`${id}`)) === id,
+}
+
 const streamsOf = (dure: Dure, name: string) =>
   dure.eventStore<number[], number>(name, { initial: [], evolve: (ids, id) => [...ids, id] })
 
@@ -254,6 +265,6 @@ const idempotencyKeys: DataKind = {
  * fencing-token check keeps state.
  */
 export const blockKinds = (): readonly DataKind[] => [
-  ...[queue, topic, saga, schedule, storedSchedule, limiter, eventStore, projection, reservation],
+  ...[queue, topic, saga, schedule, storedSchedule, limiter, cache, eventStore, projection, reservation],
   ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex],
 ]

@@ -16,7 +16,7 @@ import { encodeSessionRow, sessionKey } from './session-rows.ts'
  * The default liveness timeout: how long a process that died or lost its connection keeps its jobs, locks and
  * leaderships.
  */
-const LIVENESS_TIMEOUT_MS = 10_000
+export const LIVENESS_TIMEOUT_MS = 10_000
 /** A session that only borrowers have used ends when it has been unused for this many liveness timeouts. */
 const IDLE_TIMEOUTS = 3
 

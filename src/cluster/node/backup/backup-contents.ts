@@ -75,6 +75,7 @@ const blockKinds = {
   '+saga': 'sagas',
   '+schedule': 'schedules',
   '+limiter': 'limiters',
+  '+cache': 'caches',
   '+stream': 'event-stores',
   '+projection': 'projections',
   '+lock': 'locks',

@@ -1,0 +1,157 @@
+import { setMaxListeners } from 'node:events'
+import { LRUCache } from 'lru-cache'
+import { detached } from '../../foundation/detached.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
+import { SharedWatch } from '../core/rows/shared-watch.ts'
+import { type Entry, rowKey, rowsOf } from './cache-rows.ts'
+import { evict } from './evict.ts'
+import { StoreBreaker } from './store-breaker.ts'
+
+const LOCAL_BYTES_MAX = 64 << 20
+/** The estimated memory of a local entry, without its key and value. */
+const LOCAL_OVERHEAD_BYTES = 300
+const RELEASE_TIMEOUT_MS = 1_000
+/** Eviction leaves this fraction of `sizeBytesMax`, and runs again when a process has written the remainder. */
+export const FILL_FACTOR = 0.9
+
+/** Counters of one cache in this process. Each lookup counts in one of the first five. */
+export interface CacheStats {
+  /** Fresh values from the store. */
+  hits: number
+  /** Fresh values from this process's memory. */
+  localHits: number
+  staleHits: number
+  misses: number
+  /** Lookups that continued without the store. */
+  bypasses: number
+  computations: number
+  /** Computations that threw or timed out. */
+  failures: number
+  evictions: number
+}
+
+/** What callers share of a computation. */
+export interface SharedComputation {
+  readonly token: string
+  /** The tick at which the function was called; infinite until then. */
+  readonly startedAt: number
+  readonly isBypass: boolean
+  /** The encoded value, or `retry` if the function was not called. */
+  readonly result: Promise<Uint8Array | undefined | 'retry'>
+}
+
+/** What all `Cache` objects of one name share in a client. */
+export class CacheState {
+  readonly context: BlockContext
+  readonly name: string
+  readonly stats: CacheStats = {
+    hits: 0,
+    localHits: 0,
+    staleHits: 0,
+    misses: 0,
+    bypasses: 0,
+    computations: 0,
+    failures: 0,
+    evictions: 0,
+  }
+  readonly computations = new Map<string, SharedComputation>()
+  /** Entries carry a time from the runtime's clock, so the library's own TTL is not used. */
+  readonly local = new LRUCache<string, Entry & { readonly seenAtMs: number }>({
+    maxSize: LOCAL_BYTES_MAX,
+    sizeCalculation: ({ bytes }, key) => LOCAL_OVERHEAD_BYTES + key.length + bytes.length,
+  })
+  readonly claims: SharedWatch
+  readonly reads: StoreBreaker
+  readonly writes: StoreBreaker
+  readonly closed: AbortSignal
+  /** A logical clock that orders the calls, computations and invalidations of this client. */
+  tick = 0
+  invalidatedAt = 0
+  readonly #closing = new AbortController()
+  readonly #work = new Set<Promise<unknown>>()
+  /** Eviction is due at 1. The start is random, so that short-lived processes do their share. */
+  #evictionDebt: number
+  #isEvicting = false
+
+  constructor(context: BlockContext, name: string) {
+    const { store, runtime } = context
+    this.context = context
+    this.name = name
+    this.closed = this.#closing.signal
+    setMaxListeners(0, this.closed)
+    this.claims = new SharedWatch(context, rowsOf(name, 'claim'))
+    this.#evictionDebt = runtime.random.next()
+    const unused = rowKey(name, 'claim', '')
+    const breaker = (action: string, probe: (timeoutMs: number) => Promise<unknown>): StoreBreaker =>
+      new StoreBreaker(context, { where: `cache ${name}`, closed: this.closed, action, probe })
+    this.reads = breaker('read from', (timeoutMs) => store.get(unused, { timeoutMs }))
+    this.writes = breaker('write to', (timeoutMs) => store.delete(unused, { timeoutMs }))
+  }
+
+  /** Runs a write of one key, or of all keys. Later calls see nothing that this client read or computed before it. */
+  async invalidate<Result>(key: string | undefined, write: () => Promise<Result>): Promise<Result> {
+    const forget = (): void => {
+      this.invalidatedAt = ++this.tick
+      for (const map of [this.local, this.computations]) {
+        if (key === undefined) map.clear()
+        else map.delete(key)
+      }
+    }
+    forget()
+    return write().finally(forget)
+  }
+
+  /** Records that `sizeBytes` were stored, and starts an eviction if one is due. */
+  wrote(sizeBytes: number, sizeBytesMax: number): void {
+    this.#evictionDebt += sizeBytes / (sizeBytesMax * (1 - FILL_FACTOR))
+    if (this.#evictionDebt < 1 || this.#isEvicting) return
+    this.track(detached(() => this.#evict(sizeBytesMax * FILL_FACTOR)))
+  }
+
+  /** Logs each distinct message once, because the next call would usually repeat it. */
+  warn(event: string, summary: string, err: unknown): void {
+    if (this.closed.aborted) return
+    const where = `cache ${this.name}`
+    logOf(this.context).warnOnce({ event, where, err }, `${where}: ${summary}: ${errorText(err)}`)
+  }
+
+  /** Makes `close` wait for `work`, whose errors the caller handles. */
+  track(work: Promise<unknown>): void {
+    const end = (): boolean => this.#work.delete(work)
+    this.#work.add(work)
+    work.then(end, end)
+  }
+
+  /** Gives running work `timeoutMs` to end, then aborts the computations, which release their claims. */
+  async close(timeoutMs: number): Promise<void> {
+    if (timeoutMs > 0) await this.#drain(timeoutMs)
+    this.#closing.abort(new DureError('closed', `cache ${this.name}: the client was closed`))
+    this.local.clear()
+    await this.#drain(RELEASE_TIMEOUT_MS)
+  }
+
+  async #drain(timeoutMs: number): Promise<void> {
+    const ended = new AbortController()
+    const deadline = pause(this.context.runtime, timeoutMs, ended.signal).then(() => ended.abort())
+    while (this.#work.size > 0 && !ended.signal.aborted)
+      await Promise.race([deadline, Promise.allSettled(this.#work)])
+    ended.abort()
+  }
+
+  async #evict(targetBytes: number): Promise<void> {
+    this.#isEvicting = true
+    try {
+      while (this.#evictionDebt >= 1) {
+        this.#evictionDebt = 0
+        this.stats.evictions += await evict(this.context.store, this.name, targetBytes)
+      }
+    } catch (error) {
+      this.#evictionDebt = 1
+      this.warn('cache-eviction-failed', 'cannot evict, and will retry at the next write', error)
+    }
+    this.#isEvicting = false
+  }
+}

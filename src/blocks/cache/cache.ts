@@ -1,0 +1,234 @@
+import { text } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/text/described.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
+import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
+import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import type { Version } from '../../ports/key-value/version.ts'
+import { aborted, unlessAborted } from '../core/block-context.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
+import { readBySchema } from '../keyspace/read-by-schema.ts'
+import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+import { clearCache, deleteCached } from './admin.ts'
+import { type CacheOptions, settingsOf } from './cache-options.ts'
+import { checkCacheKey, decodeEntry, deleteClaim, sizeOf } from './cache-rows.ts'
+import type { CacheState, CacheStats, SharedComputation } from './cache-state.ts'
+import { CacheStore } from './cache-store.ts'
+import { Computation } from './computation.ts'
+
+export type Compute<Value> = (computation: { readonly signal: AbortSignal }) => Value | Promise<Value>
+export type LookupOptions = Pick<CallOptions, 'signal'>
+
+interface Lookup<Value> {
+  readonly counter: keyof CacheStats
+  readonly value?: Value
+  /** The version of the value row, if the store was read. */
+  readonly version?: Version
+}
+
+/**
+ * A cache that all processes on the store share, and that stays available without the store.
+ *
+ * ```ts
+ * const answers = dure.cache<string>('answers', { ttlMs: 600_000, staleMs: 60_000, sizeBytesMax: 1e9 })
+ * const answer = await answers.getOrCompute(key, ({ signal }) => infer(input, signal))
+ * ```
+ *
+ * Guarantee: while the store is healthy, one computation serves all callers in all processes. A computation that began
+ * before a `set`, `delete` or `clear` is not stored after it.
+ */
+export class Cache<Value = unknown> {
+  readonly name: string
+  readonly #state: CacheState
+  readonly #store: CacheStore
+  readonly #codec: ValueCodec<Value>
+
+  constructor(state: CacheState, options: CacheOptions<Value>) {
+    requireGuarantee(state.context.store.guarantees, { commit: 'partition', watch: true })
+    this.name = state.name
+    this.#state = state
+    this.#store = new CacheStore(state, settingsOf(state.context, options))
+    this.#codec = jsonCodec(options.schema)
+  }
+
+  /**
+   * Returns the cached value, or computes and caches it. Errors and `undefined` are not cached. `options.signal` ends
+   * only this caller's wait. In an outage, the value is computed without the store.
+   *
+   * Errors: those of `compute`; `timeout` after `computeTimeoutMs`; `invalid` if JSON or the schema rejects the value;
+   * `forbidden`; `aborted`; `closed`.
+   */
+  getOrCompute(key: string, compute: Compute<Value>, options?: LookupOptions): Promise<Value> {
+    const run = (): Promise<Value> => this.#getOrCompute(key, compute, options?.signal)
+    return options === undefined ? run() : this.#abortable('cache.getOrCompute', options, run)
+  }
+
+  /** Returns the value if it is fresh. Otherwise, and in an outage, returns undefined. */
+  get(key: string, options: LookupOptions = {}): Promise<Value | undefined> {
+    return this.#abortable('cache.get', options, async () => {
+      const { counter, value } = await this.#lookUp(key, 0)
+      this.#state.stats[counter]++
+      return value
+    })
+  }
+
+  /** Stores a value. Like `delete` and `clear`, it throws the store's error in an outage. */
+  async set(key: string, value: Value, options: CallOptions = {}): Promise<void> {
+    const { store, runtime } = this.#state.context
+    checkCacheKey(key)
+    await this.#write('cache.set', key, options, async (call) => {
+      const bytes = await this.#codec.encode(value)
+      const sizeError = this.#store.sizeError(key, bytes)
+      if (sizeError) throw sizeError
+      const puts = this.#store.put(key, { writtenAtMs: runtime.clock.wallMs(), bytes })
+      await store.commit({ operations: [...puts, deleteClaim(this.name, key)] }, call)
+      this.#state.wrote(sizeOf(key, bytes), this.#store.settings.sizeBytesMax)
+    })
+  }
+
+  /** Deletes a value, and returns whether it was stored. */
+  async delete(key: string, options: CallOptions = {}): Promise<boolean> {
+    checkCacheKey(key)
+    const { store } = this.#state.context
+    return this.#write('cache.delete', key, options, (call) => deleteCached(store, this.name, key, call))
+  }
+
+  /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
+  clear(options: CallOptions = {}): Promise<number> {
+    const { store } = this.#state.context
+    return this.#write('cache.clear', undefined, options, (call) => clearCache(store, this.name, call))
+  }
+
+  /** Returns this client's counters for the cache. `dure.metrics()` also reports them. */
+  stats(): CacheStats {
+    return { ...this.#state.stats }
+  }
+
+  async #getOrCompute(key: string, compute: Compute<Value>, signal: AbortSignal | undefined): Promise<Value> {
+    if (typeof compute !== 'function') refuseArgument(`compute is ${described(compute)}`, 'pass a function')
+    const calledAt = this.#state.tick
+    const found = await this.#lookUp(key, this.#store.settings.staleMs)
+    if (found.value === undefined) return this.#miss(key, compute, { found, calledAt, signal })
+    this.#state.stats[found.counter]++
+    if (found.counter === 'staleHits') this.#state.track(this.#refresh(key, compute, found.version))
+    return found.value
+  }
+
+  async #lookUp(key: string, staleMs: number): Promise<Lookup<Value>> {
+    checkCacheKey(key)
+    const { tick, context } = this.#state
+    const startMs = context.runtime.clock.monotonicMs()
+    const local = this.#store.getLocal(key, startMs)
+    const localValue = local && (await this.#decode(local.bytes))
+    if (localValue !== undefined) return { counter: 'localHits', value: localValue }
+    const row = await this.#store.read('value', key)
+    if (row === undefined) return { counter: 'bypasses' }
+    const { version } = row
+    const entry = decodeEntry(row.value)
+    if (entry === undefined) return { counter: 'misses', version }
+    const overdueMs = this.#store.ageMs(entry) - this.#store.settings.ttlMs
+    const value = overdueMs < staleMs ? await this.#decode(entry.bytes) : undefined
+    if (value === undefined) return { counter: 'misses', version }
+    if (this.#state.invalidatedAt <= tick) this.#store.setLocal(key, entry, startMs)
+    return { counter: overdueMs < 0 ? 'hits' : 'staleHits', value, version }
+  }
+
+  /** Joins this client's computation, waits for another process's, or starts one. */
+  async #miss(
+    key: string,
+    compute: Compute<Value>,
+    { found, calledAt, signal }: LookupOptions & { found: Lookup<Value>; calledAt: number },
+  ): Promise<Value> {
+    const { computations, context, stats, writes } = this.#state
+    const { computeTimeoutMs, staleMs } = this.#store.settings
+    // Long enough for one computation that hangs, and for its successor.
+    const waitUntilMs = context.runtime.clock.monotonicMs() + 2 * computeTimeoutMs
+    let joined: SharedComputation | undefined
+    try {
+      for (; found.value === undefined; found = await this.#lookUp(key, staleMs)) {
+        const claim = await this.#store.read('claim', key)
+        if (signal?.aborted) throw aborted(signal)
+        const isOutage = found.version === undefined || claim === undefined || writes.isOpen
+        const isBypass = isOutage || context.runtime.clock.monotonicMs() > waitUntilMs
+        const holder = claim?.value && text(claim.value)
+        const running = computations.get(key)
+        // An earlier computation that has lost its claim may predate a `delete` in another process.
+        const isHolder = running?.token === holder && !running?.isBypass
+        if (running && (isOutage || isHolder || running.startedAt > calledAt)) joined = running
+        else if (isBypass || !holder) joined = this.#start(key, compute, isBypass ? undefined : found.version)
+        else {
+          await this.#store.awaitClaim(key)
+          continue
+        }
+        const bytes = await joined.result
+        if (bytes !== 'retry') return (bytes && (await this.#parse(bytes))) as Value
+      }
+      return found.value
+    } finally {
+      stats[joined?.isBypass ? 'bypasses' : 'misses']++
+    }
+  }
+
+  async #refresh(key: string, compute: Compute<Value>, replaces: Version | undefined): Promise<void> {
+    const { computations } = this.#state
+    try {
+      if (computations.has(key) || (await this.#store.read('claim', key))?.exists !== false) return
+      if (!computations.has(key)) await this.#start(key, compute, replaces, true).result
+    } catch (error) {
+      this.#state.warn('cache-refresh-failed', 'cannot refresh a stale value', error)
+    }
+  }
+
+  #start(
+    key: string,
+    compute: Compute<Value>,
+    replaces: Version | undefined,
+    isRefresh = false,
+  ): Computation {
+    const run = async (signal: AbortSignal): Promise<Uint8Array | undefined> => {
+      const value = await compute({ signal })
+      return value === undefined ? undefined : this.#codec.encode(value)
+    }
+    return new Computation(this.#store, { key, replaces, isRefresh, run })
+  }
+
+  #parse(bytes: Uint8Array): Value | Promise<Value> {
+    const value = this.#codec.decode(bytes)
+    return this.#codec.schema === undefined ? value : readBySchema(this.#codec.schema, value)
+  }
+
+  /** Resolves to undefined for a value that this release of the application cannot read. */
+  async #decode(bytes: Uint8Array): Promise<Value | undefined> {
+    try {
+      return await this.#parse(bytes)
+    } catch (error) {
+      this.#state.warn('cache-value-unreadable', 'a stored value counts as a miss', error)
+      return undefined
+    }
+  }
+
+  async #abortable<Result>(
+    call: string,
+    options: LookupOptions,
+    run: () => Promise<Result>,
+  ): Promise<Result> {
+    checkOptionNames(this.#state.context, options, { call, names: { signal: true } })
+    const { signal } = options
+    validateCallOptions({ signal })
+    if (signal?.aborted) throw aborted(signal)
+    return unlessAborted(run(), signal).catch((error: unknown) => {
+      throw signal?.aborted ? aborted(signal) : error
+    })
+  }
+
+  async #write<Result>(
+    call: string,
+    key: string | undefined,
+    options: CallOptions,
+    write: (options: CallOptions) => Promise<Result>,
+  ): Promise<Result> {
+    checkOptionNames(this.#state.context, options, { call, names: callNames })
+    return this.#state.invalidate(key, () => write({ signal: options.signal, timeoutMs: options.timeoutMs }))
+  }
+}

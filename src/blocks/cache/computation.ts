@@ -1,0 +1,112 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { Operation } from '../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../ports/key-value/version.ts'
+import { unlessAborted } from '../core/block-context.ts'
+import { deleteEntry, rowKey, sizeOf } from './cache-rows.ts'
+import type { SharedComputation } from './cache-state.ts'
+import type { CacheStore } from './cache-store.ts'
+import { KeyClaim } from './key-claim.ts'
+
+interface ComputationOptions {
+  readonly key: string
+  /** The version of the value row that the result replaces. Without it, the computation bypasses the store. */
+  readonly replaces: Version | undefined
+  /** A refresh runs only if it gets the claim. */
+  readonly isRefresh?: boolean
+  readonly run: (signal: AbortSignal) => Promise<Uint8Array | undefined>
+}
+
+/** Claims a key, calls the application's function, and stores the result if the claim is still held. */
+export class Computation implements SharedComputation {
+  readonly token: string
+  readonly result: SharedComputation['result']
+  startedAt = Number.POSITIVE_INFINITY
+  isBypass = false
+  readonly #store: CacheStore
+  readonly #options: ComputationOptions
+  readonly #claim: KeyClaim
+
+  constructor(store: CacheStore, options: ComputationOptions) {
+    const { state } = store
+    this.#store = store
+    this.#options = options
+    this.#claim = new KeyClaim(state.context, rowKey(state.name, 'claim', options.key))
+    this.token = this.#claim.token
+    state.computations.set(options.key, this)
+    this.result = this.#run().finally(() => this.#isCurrent && state.computations.delete(options.key))
+    state.track(this.result)
+  }
+
+  get #isCurrent(): boolean {
+    return this.#store.state.computations.get(this.#options.key) === this
+  }
+
+  async #run(): SharedComputation['result'] {
+    const isHeld = await this.#acquire()
+    this.isBypass = isHeld === undefined
+    if (isHeld === false || (this.isBypass && this.#options.isRefresh)) return 'retry'
+    const bytes = await this.#call().catch(async (error: unknown) => {
+      this.#store.state.stats.failures++
+      // The function's error takes precedence. A claim that is not released expires.
+      await this.#release([]).catch(() => undefined)
+      throw error
+    })
+    await this.#save(bytes)
+    return bytes
+  }
+
+  /** Resolves to undefined in an outage. */
+  async #acquire(): Promise<boolean | undefined> {
+    const { state, settings } = this.#store
+    const { key, replaces: version } = this.#options
+    if (version === undefined || state.writes.isOpen) return undefined
+    const acquiring = this.#claim.acquire({ key: rowKey(state.name, 'value', key), version })
+    const isHeld = await state.writes.wait(acquiring, settings.storeTimeoutMs)
+    // A claim that commits late may follow a `delete` that the function precedes, so it must not be used.
+    // The outage is already logged, and the claim expires if this fails.
+    if (isHeld === undefined) void this.#claim.release().catch(() => undefined)
+    return isHeld
+  }
+
+  async #call(): Promise<Uint8Array | undefined> {
+    const { state, settings } = this.#store
+    state.closed.throwIfAborted()
+    const controller = new AbortController()
+    const onClose = (): void => controller.abort(state.closed.reason)
+    state.closed.addEventListener('abort', onClose)
+    const timer = state.context.runtime.timer(settings.computeTimeoutMs, () => {
+      const message = `cache ${state.name}: a computation took over ${settings.computeTimeoutMs} ms: retry, or raise computeTimeoutMs`
+      controller.abort(new DureError('timeout', message))
+    })
+    this.startedAt = ++state.tick
+    state.stats.computations++
+    try {
+      return await unlessAborted(this.#options.run(controller.signal), controller.signal)
+    } finally {
+      timer.cancel()
+      state.closed.removeEventListener('abort', onClose)
+    }
+  }
+
+  async #save(bytes: Uint8Array | undefined): Promise<void> {
+    const { state, settings } = this.#store
+    const { key } = this.#options
+    const sizeError = bytes && this.#store.sizeError(key, bytes)
+    if (sizeError) state.warn('cache-value-too-large', 'a computed value was not cached', sizeError)
+    if (bytes === undefined || sizeError) return void (await this.#release(deleteEntry(state.name, key)))
+    const { clock } = state.context.runtime
+    const entry = { writtenAtMs: clock.wallMs(), bytes }
+    const sentAtMs = clock.monotonicMs()
+    const isStored = await this.#release(this.#store.put(key, entry))
+    if (isStored === false) return
+    if (!this.isBypass) state.wrote(sizeOf(key, bytes), settings.sizeBytesMax)
+    if (this.#isCurrent) this.#store.setLocal(key, entry, sentAtMs)
+  }
+
+  async #release(operations: readonly Operation[]): Promise<boolean | undefined> {
+    const { state, settings } = this.#store
+    return this.isBypass
+      ? undefined
+      : state.writes.wait(this.#claim.release(operations), settings.storeTimeoutMs)
+  }
+}

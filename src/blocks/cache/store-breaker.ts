@@ -1,0 +1,64 @@
+import { detached } from '../../foundation/detached.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
+import { hasCode, isTransient } from '../core/classify-error.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
+
+const PROBE_INTERVAL_MS = 500
+
+const isOutage = (error: unknown): boolean => isTransient(error) || hasCode(error, 'disk')
+
+interface BreakerOptions {
+  readonly where: string
+  /** What the requests do to the store, as in "cannot write to the store". */
+  readonly action: string
+  readonly probe: (timeoutMs: number) => Promise<unknown>
+  readonly closed: AbortSignal
+}
+
+/** Bounds the wait for the store. After a failure no caller waits, until a background probe gets a response. */
+export class StoreBreaker {
+  isOpen = false
+  readonly #context: BlockContext
+  readonly #options: BreakerOptions
+
+  constructor(context: BlockContext, options: BreakerOptions) {
+    this.#context = context
+    this.#options = options
+  }
+
+  /** Settles like `request`, but resolves to undefined in an outage. The request is not cancelled. */
+  wait<Result>(request: Promise<Result>, timeoutMs: number): Promise<Result | undefined> {
+    const { runtime } = this.#context
+    return new Promise<Result | undefined>((resolve, reject) => {
+      const expire = (): void =>
+        reject(new DureError('timeout', `no response within storeTimeoutMs (${timeoutMs} ms)`))
+      // Two timers, so that a response is still read after a computation has blocked the event loop.
+      let timer = runtime.timer(timeoutMs / 2, () => (timer = runtime.timer(timeoutMs / 2, expire)))
+      request.finally(() => timer.cancel()).then(resolve, reject)
+      if (this.isOpen) resolve(undefined)
+    }).catch((error: unknown) => this.failed(error, timeoutMs))
+  }
+
+  /** Opens the breaker for an outage. Rethrows any other error, such as a missing role. */
+  failed(error: unknown, timeoutMs: number): undefined {
+    if (!isOutage(error)) throw error
+    if (!this.isOpen) void detached(() => this.#openUntilRecovered(error, timeoutMs))
+  }
+
+  async #openUntilRecovered(err: unknown, timeoutMs: number): Promise<void> {
+    const { where, action, probe, closed } = this.#options
+    const log = logOf(this.#context)
+    this.isOpen = true
+    log.warn(
+      { event: 'cache-bypassed', where, err },
+      `${where}: cannot ${action} the store, so values are computed without it: ${errorText(err)}`,
+    )
+    // Any other error also closes the breaker, so that the next caller receives it.
+    while (!closed.aborted && (await probe(timeoutMs).then(() => false, isOutage)))
+      await pause(this.#context.runtime, PROBE_INTERVAL_MS, closed)
+    this.isOpen = false
+    if (!closed.aborted) log.warn({ event: 'recovered', where }, `${where}: the store responds again`)
+  }
+}

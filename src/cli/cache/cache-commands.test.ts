@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
+
+test('cached values are deleted and cleared', async () => {
+  const { clock, timer } = nodeTime
+  const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+  const run = (...args: readonly string[]) =>
+    runInProcess(['--connect', '127.0.0.1:7001', 'cache', ...args], {
+      store: () => new ReferenceStore(model),
+    })
+  const answers = new Dure(new ReferenceStore(model)).cache('answers', { ttlMs: 600_000 })
+  for (const key of ['a', 'b', 'c']) await answers.set(key, 1)
+
+  expect((await run('delete', 'answers', 'a')).stderr).toContain('deleted 1 value from the cache answers')
+  expect([await answers.get('a'), await answers.get('b')]).toEqual([undefined, 1])
+  expect(JSON.parse((await run('clear', 'answers', '--json')).stdout)).toEqual({
+    cache: 'answers',
+    deleted: 2,
+  })
+  expect(await answers.get('b')).toBeUndefined()
+})
