@@ -25,15 +25,27 @@ interface Row {
 /** Cache hits from one client, with and without the local layer, against Redis `GET` and `JSON.parse`. */
 export async function cache(settings: Settings): Promise<Report<Row[]>> {
   const program = findRedis()
-  if (program === undefined) throw new CannotRun('redis-server was not found: install it with `apt-get install redis-server`')
+  if (program === undefined)
+    throw new CannotRun('redis-server was not found: install it with `apt-get install redis-server`')
   const rows = await onRedis(program, settings)
   rows.push(...(await onDure('a directory', { directory: join(settings.directory, 'embedded') }, settings)))
   const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
   await cluster.start()
-  rows.push(...(await onDure('three nodes', { connect: cluster.target.addresses }, settings).finally(() => cluster.stop())))
+  rows.push(
+    ...(await onDure('three nodes', { connect: cluster.target.addresses }, settings).finally(() =>
+      cluster.stop(),
+    )),
+  )
   await using servers = await testPostgres()
   rows.push(...(await onDure('PostgreSQL', { engine: postgres({ url: servers.urls[0]! }) }, settings)))
-  const titles = [`${IN_FLIGHT} in flight`, 'hits/s', 'p99 ms', '% served locally', '× Redis', '× pipelined Redis']
+  const titles = [
+    `${IN_FLIGHT} in flight`,
+    'hits/s',
+    'p99 ms',
+    '% served locally',
+    '× Redis',
+    '× pipelined Redis',
+  ]
   const text = formatTable(
     titles.map((title, at) => ({ title, align: at === 0 ? 'left' : 'right' })),
     rows.map(({ subject, perSecond, p99Ms, localPercent }) => {
@@ -76,7 +88,11 @@ async function onDure(store: string, options: OpenOptions, settings: Settings): 
   return rows
 }
 
-async function measure(subject: string, get: (key: string) => Promise<unknown>, settings: Settings): Promise<Row> {
+async function measure(
+  subject: string,
+  get: (key: string) => Promise<unknown>,
+  settings: Settings,
+): Promise<Row> {
   settings.progress(subject)
   const measureMs = (settings.seconds ?? SECONDS[settings.mode]) * 1_000
   const load = { inFlight: IN_FLIGHT, warmUpMs: measureMs / 2, measureMs }

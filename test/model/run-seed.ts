@@ -1,5 +1,6 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
+import { cache } from './cache/application.ts'
 import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
@@ -29,7 +30,13 @@ const MIXES: readonly Record<string, Feature>[] = [
 ]
 
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
-const SOLOS: readonly Record<string, Feature>[] = [{ reservations }, { indexes }, { guard }, { projections }]
+const SOLOS: readonly Record<string, Feature>[] = [
+  { reservations },
+  { indexes },
+  { guard },
+  { projections },
+  { cache },
+]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>

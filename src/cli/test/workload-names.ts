@@ -29,6 +29,7 @@ export const workloadNames = [
   'jobs',
   'schedules',
   'limiter',
+  'cache',
   'job-control',
   'remote-jobs',
   'event-store',

@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { suggest } from '../../foundation/text/suggest.ts'
 import { bank } from './bank/bank.ts'
+import { cache } from './cache/cache.ts'
 import { elections, locks, permits, remoteLocks } from './claims/claims.ts'
 import { contention } from './contention/contention.ts'
 import { counter } from './counter/counter.ts'
@@ -70,6 +71,7 @@ export const workloads: readonly Workload[] = [
   jobs,
   schedules,
   limiter,
+  cache,
   jobControl,
   remoteJobs,
   eventStore,

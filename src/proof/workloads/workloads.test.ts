@@ -62,6 +62,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   jobs: ['lost-update'],
   schedules: ['torn-commit', 'lost-update'],
   limiter: ['lost-update'],
+  cache: ['lost-update'],
   'job-control': ['lost-update'],
   'remote-jobs': ['lost-update'],
   'event-store': ['lost-update', 'stale-read', 'torn-commit'],

@@ -1,0 +1,76 @@
+import type { Guarantees } from '../harness/verify.ts'
+import type { Process } from '../harness/world.ts'
+
+/** `line` is a line of the trace, which also orders the events of one millisecond. */
+interface Event {
+  readonly key: string
+  readonly line: number
+  readonly atMs: number
+}
+
+/** A computation, or a `set`. Its value, or its error, is its line. */
+export interface Source extends Event {
+  readonly process?: Process
+  endedAtMs: number
+}
+
+export interface Lookup extends Event {
+  readonly process: Process
+  outcome?: { readonly value: number } | { readonly error: unknown }
+}
+
+export interface History {
+  readonly options: Record<'ttlMs' | 'staleMs' | 'localMs' | 'computeTimeoutMs', number>
+  readonly sources: Source[]
+  readonly lookups: Lookup[]
+  readonly invalidations: Event[]
+  /** The processes that have had an outage. They are exempt, but must not affect the others. */
+  readonly disconnected: Set<Process>
+  skewMs: number
+}
+
+function* results({ lookups, sources }: History): Generator<[Lookup, Source]> {
+  for (const lookup of lookups) {
+    const { outcome } = lookup
+    if (outcome && 'value' in outcome) yield [lookup, sources.find(({ line }) => line === outcome.value)!]
+  }
+}
+
+export const guarantees: Guarantees<History> = {
+  *'a lookup returns a value of its key that has not expired'(history) {
+    const { ttlMs, staleMs } = history.options
+    for (const [{ key, line, atMs }, source] of results(history))
+      if (source?.key !== key || atMs - source.endedAtMs > ttlMs + staleMs + history.skewMs)
+        yield `lookup ${line} returned ${source?.line}`
+  },
+  *'no lookup returns an invalidated value'(history) {
+    for (const [lookup, source] of results(history)) {
+      if (history.disconnected.has(lookup.process)) continue
+      for (const { key, line, atMs } of history.invalidations)
+        if (
+          key === lookup.key &&
+          source.line < line &&
+          line < lookup.line &&
+          lookup.atMs - atMs >= history.options.localMs
+        )
+          yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
+    }
+  },
+  *'one computation runs at a time'({ sources, invalidations, disconnected }) {
+    const claimed = sources.filter(({ process }) => process && !disconnected.has(process))
+    for (const first of claimed) {
+      const next = claimed.find(({ key, line }) => key === first.key && line > first.line)
+      if (next === undefined || next.atMs >= first.endedAtMs) continue
+      if (!invalidations.some(({ key, line }) => key === first.key && first.line < line && line < next.line))
+        yield `computation ${next.line} began during ${first.line}`
+    }
+  },
+  *'a lookup fails with neither a cached error nor an outage'({ lookups, sources }) {
+    for (const { outcome, line, atMs } of lookups) {
+      if (outcome === undefined || 'value' in outcome) continue
+      const isCurrent = sources.some((source) => source.line === outcome.error && source.endedAtMs >= atMs)
+      if (!isCurrent && !/computeTimeoutMs|aborted|closed/.test(`${outcome.error}`))
+        yield `lookup ${line} failed with ${outcome.error}`
+    }
+  },
+}
