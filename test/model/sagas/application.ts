@@ -171,7 +171,10 @@ class SagasApplication implements Application<Operation> {
 
   async #restart(run: Run): Promise<void> {
     const line = this.#world.log(`${run.name} is restarted, if it is undone`)
-    if (run.reply.code !== 'undone' || !(await run.handle.restart())) return
+    if (run.reply.code !== 'undone') return
+    // The faulty release fails only replays, and a restarted run has nothing to replay.
+    for (const program of this.#history.programs) if (program.run === run) program.hasCompletedStep = false
+    if (!(await run.handle.restart())) return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
     run.isCancelled = false

@@ -50,7 +50,7 @@ const undo = fc.option(options<Behaviour>({ ...behaviours, failures: [1] }, 5), 
 
 const step = variant(6, 'step', {
   /** A call to an idempotent service, a transaction with the step's key, or one that confirms the step. */
-  effect: fc.constantFrom('call', 'transaction', 'confirmation'),
+  effect: fc.constantFrom('call', 'transaction', 'transaction', 'confirmation'),
   behaviour: options<Behaviour>(behaviours, 3),
   undo,
   options: options<Omit<StepOptions<string>, 'undo'>>(
@@ -106,9 +106,9 @@ export const operation = fc.oneof(
     options: options<Omit<StartOptions, keyof CallOptions>>({ id: ['y', 'z'], key: ['b'] }),
     program: fc.array(instruction, { minLength: 1, maxLength: 3 }),
   }),
-  variant(3, 'start again', { run: reference }),
+  variant(6, 'start again', { run: reference }),
   variant(3, 'cancel', { run: reference, inTransaction: fc.boolean() }),
-  variant(4, 'retry', {
+  variant(2, 'retry', {
     run: reference,
     options: options<Omit<RetrySagaOptions, keyof CallOptions>>({ from: ['0', '1', '0.1'] }),
   }),
@@ -117,7 +117,7 @@ export const operation = fc.oneof(
     // `from` and the state `undone` are the operations `retry` and `restart`, whose runs the history must know.
     options: options<Omit<RetrySagasOptions, keyof RetrySagaOptions | 'state'>>({ key: ['b'], limit: [1] }),
   }),
-  variant(3, 'restart', { run: reference }),
+  variant(2, 'restart', { run: reference }),
   variant(1, 'send', {
     run: reference,
     inTransaction: fc.boolean(),
