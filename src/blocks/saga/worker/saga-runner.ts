@@ -193,7 +193,10 @@ export class SagaRunner {
     const called = [...execution.compensations.keys()].filter(
       (name) => journal.steps.get(name)?.inside === undefined,
     )
-    let error = outcome.kind === 'waits' ? findNondeterminism({ recorded, called }) : undefined
+    // A worker whose clock is behind waits again for a sleep that another worker has got past.
+    const nowMs = this.#context.runtime.clock.wallMs()
+    const isBehind = [...journal.steps.values()].some(({ beganAt }) => beganAt > nowMs)
+    let error = outcome.kind === 'waits' && !isBehind ? findNondeterminism({ recorded, called }) : undefined
     if (outcome.kind === 'returned') {
       const again = this.#newExecution(journal, { replayed: [] })
       const second = await Promise.race([
