@@ -23,6 +23,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./key/watch-command.ts')).addWatchCommand,
     async () => (await import('./import/import-command.ts')).addImportCommand,
     async () => (await import('./export/export-command.ts')).addExportCommand,
+    async () => (await import('./blob/blob-commands.ts')).addBlobCommands,
     async () => (await import('./keyspace/keyspace-commands.ts')).addKeyspaceCommands,
     async () => (await import('./index/index-commands.ts')).addIndexCommands,
     async () => (await import('./cache/cache-commands.ts')).addCacheCommands,

@@ -102,6 +102,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(
     anyStore,
     `put, get, delete, list, query, watch, import, export, lock, lock list, elect, election list, audit, chaos, link list,
+    blob put, blob get, blob list, blob delete, blob prune,
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost, keyspace clear, keyspace delete,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,

@@ -9,6 +9,7 @@ import {
 } from '../blocks/service/incoming/idempotent-options.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
+import { writeResponse } from '../dashboard/api/admin/node-response.ts'
 import { adminHandler } from './admin/admin-handler.ts'
 import { expressBody, nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
@@ -163,16 +164,16 @@ export function adminApp<Request extends ParsedRequest = ParsedRequest>(
   const handle = adminHandler(dure, options)
   return (request, response, next) => {
     const parts = nodeRequestParts(request, response)
+    const wasBodyRead = (): boolean => request.readableDidRead || request.readableEnded
     // Express has already removed the mount path from `url`.
-    handle({ ...parts, native: request, target: request.url ?? '/', body: () => expressBody(request) })
-      .then(async (result) => {
-        const body = Buffer.from(await result.arrayBuffer())
-        // Other middleware, such as a timeout, may have responded meanwhile.
-        if (response.headersSent) return
-        response.statusCode = result.status
-        for (const [name, value] of result.headers) response.setHeader(name, value)
-        response.end(body)
-      })
+    handle({
+      ...parts,
+      native: request,
+      target: request.url ?? '/',
+      body: () => expressBody(request),
+      wasBodyRead,
+    })
+      .then((result) => writeResponse(result, response))
       // Wrap a thrown non-object in an Error, because Express treats `next(undefined)` and `next('route')` as requests
       // to continue.
       .catch((cause: unknown) =>

@@ -11,6 +11,7 @@ import type { IncomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { idempotencyKeyOf, type Replacement } from '../blocks/service/incoming/incoming-requests.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
+import { nodeResponseBody } from '../dashboard/api/admin/node-response.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
 import { nodeRequestParts } from './admin/node-admin-request.ts'
@@ -307,7 +308,7 @@ export function adminApp<Request extends FastifyRequest = FastifyRequest>(
       })
       reply.code(response.status)
       for (const [name, value] of response.headers) reply.header(name, value)
-      return reply.send(Buffer.from(await response.arrayBuffer()))
+      return reply.send(await nodeResponseBody(response))
     }
     // Under a prefix, Fastify matches `/` with and without the trailing slash.
     for (const path of ['/', '/*']) routes.all(path, serve)

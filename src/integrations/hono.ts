@@ -196,6 +196,7 @@ export function adminApp(dure: Dure, options: AdminOptions<Context>): Middleware
       target: targetBelow(routePath.slice(0, -1), pathname + search),
       headers: raw.headers.has('host') ? raw.headers : [['host', host], ...raw.headers],
       signal: raw.signal,
+      wasBodyRead: () => raw.bodyUsed,
       async *body() {
         // If a middleware has already consumed the body's stream, read the body from Hono's cache.
         if (raw.bodyUsed) yield new Uint8Array(await c.req.arrayBuffer())

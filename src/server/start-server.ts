@@ -1,7 +1,6 @@
 import type { Server } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
 import { DureError } from '../foundation/errors.ts'
@@ -22,7 +21,7 @@ import type { Log } from './log/log.ts'
 import { TraceExport, type TraceExportOptions } from './traces/trace-export.ts'
 import { TraceIntake } from './traces/trace-intake.ts'
 import { ExcessConnections } from './transport/excess-connections.ts'
-import { slowClientLimits } from './transport/slow-client-limits.ts'
+import { IDLE_TIMEOUT_MS, respondToClientError, slowClientLimits } from './transport/slow-client-limits.ts'
 
 export interface ServerOptions {
   readonly node: ServedNode
@@ -126,10 +125,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     log,
   )
   if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
-  // Disconnect an inactive client, such as one that does not read its response. The timeout exceeds a minute, because a
-  // long poll may be silent for that long.
-  server.setTimeout(70_000)
-  server.on('clientError', respondToMalformed)
+  server.setTimeout(IDLE_TIMEOUT_MS)
+  server.on('clientError', respondToClientError)
   await listen(server, httpHost, httpPort)
   const otlp =
     options.otlpPort === undefined
@@ -197,18 +194,4 @@ function close(server: Server, timeoutMs: number): Promise<void> {
     })
     server.closeIdleConnections()
   })
-}
-
-/** Responds to a malformed request with an HTTP error, and closes the connection. */
-function respondToMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
-  if (!socket.writable || error.code === 'ECONNRESET') return void socket.destroy()
-  const [status, message] =
-    error.code === 'HPE_HEADER_OVERFLOW'
-      ? ['431 Request Header Fields Too Large', 'the headers are larger than 16 KiB']
-      : error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
-        ? ['408 Request Timeout', 'the request took too long to arrive']
-        : ['400 Bad Request', 'this is not a valid HTTP/1.1 request']
-  const body = JSON.stringify({ code: 'invalid', outcome: 'failed', message, retryable: false })
-  const head = `HTTP/1.1 ${status}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`
-  socket.end(`${head}\r\n\r\n${body}`)
 }

@@ -36,6 +36,8 @@ const documentedRoles: readonly (readonly [RegExp, string])[] = [
   [/ \/v1\/sagas\//, 'writer:+saga/demo-*'],
   [/ \/v1\/locks\//, 'locker:demo-*'],
   [/ \/v1\/limiters\//, 'writer:+limiter/demo-*'],
+  [/^read \w+ \/v1\/blobs\//, 'reader:+blob/demo-*'],
+  [/ \/v1\/blobs\//, 'writer:+blob/demo-*'],
 ]
 
 function roleFor({ access, method, path, operationId }: Route): string {
@@ -44,10 +46,15 @@ function roleFor({ access, method, path, operationId }: Route): string {
   return role
 }
 
-/** The roles of all blocks, granted for other names than the tested one, and the roles of all keyspaces. */
-const WRONG_ROLES = ['worker:', 'writer:+topic/', 'writer:+saga/', 'writer:+limiter/']
-  .map((kind) => `${kind}other`)
-  .concat('writer:*')
+/** The roles of all blocks, granted for other names than the tested one. */
+const OTHER_NAMES = ['worker:', 'writer:+topic/', 'writer:+saga/', 'writer:+limiter/', 'writer:+blob/'].map(
+  (kind) => `${kind}other`,
+)
+const WRONG_ROLES = [...OTHER_NAMES, 'writer:*']
+/** A blob store is a keyspace, so `writer:*` includes it. A role for a keyspace with the store's name does not. */
+const WRONG_BLOB_ROLES = OTHER_NAMES.concat(
+  routes.flatMap(([, { tag }, name]) => (tag === 'blobs' ? `writer:${name}/*` : [])),
+)
 
 describe('on a node', () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-authorization-'))
@@ -105,6 +112,7 @@ describe('on a node', () => {
     })
     for (const [, role] of documentedRoles) await addUser([role])
     await addUser(WRONG_ROLES)
+    await addUser(WRONG_BLOB_ROLES)
     // A node trusts its own machine, and uses TLS only on other addresses. This is the server that it starts there.
     await runInProcess([
       'certificates',
@@ -136,7 +144,7 @@ describe('on a node', () => {
     async ([, route, name]) => {
       // With something to act on, a route needs every permission that it can need.
       for (const [id, seed] of routes) {
-        const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule'].includes(id)
+        const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule', 'putBlob'].includes(id)
         if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
         const seeding = exampleRequest(seed, name)
         const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
@@ -145,7 +153,10 @@ describe('on a node', () => {
       const request = exampleRequest(route, name)
       expect(await sendAnonymously(request)).toBe(401)
       expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
-      expect(await send(request, tokens.get(WRONG_ROLES.join())!)).toMatchObject({ status: 403 })
+      const wrongRoles = route.tag === 'blobs' ? WRONG_BLOB_ROLES : WRONG_ROLES
+      expect(await send(request, tokens.get(wrongRoles.join())!)).toMatchObject({ status: 403 })
+      if (route.tag === 'blobs' && isChange(route.access))
+        expect(await send(request, tokens.get('reader:+blob/demo-*')!)).toMatchObject({ status: 403 })
       if (route.access !== 'view')
         expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
       const { status, text } = await send(request, tokens.get(roleFor(route))!)

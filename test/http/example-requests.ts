@@ -15,6 +15,8 @@ const bodies: Readonly<Record<string, (name: string) => object>> = {
   changeJobs: () => ({ action: 'cancel', ids: ['1'] }),
   commit: (queue) => ({ jobs: [{ queue, data: 1 }] }),
   failJobs: () => ({ jobs: [{ id: '1', token: 1, error: { message: 'failed' } }] }),
+  pruneBlobs: () => ({ keep_last: 0 }),
+  putBlob: () => ({ any: 'bytes' }),
   putSchedule: () => ({ data: 1, every_ms: 3_600_000 }),
   receiveEvents: () => ({ wait_ms: 1_000 }),
 }

@@ -78,6 +78,7 @@ const programSuites: readonly Suite[] = [
       'test/application/sql.test.ts',
       'test/conformance/remote-engine.test.ts',
       'test/http/authorization.test.ts',
+      'test/http/blobs.test.ts',
       'test/http/properties.test.ts',
       'test/launch',
       'test/pages/api-page.test.ts',

@@ -128,6 +128,7 @@ export const operatorTools = {
     'src/blocks/*/admin.ts',
     'src/sql/*/inspect.ts',
     // Public classes, their options and their argument checks.
+    'src/blocks/blob/blob-types.ts',
     'src/blocks/queue/remote/remote-types.ts',
     'src/blocks/keyspace/key-codec.ts',
     'src/blocks/keyspace/keyspace.ts',

@@ -16,7 +16,7 @@ import { importTarget } from '../../transfer/import/import-target.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { indexWarnings } from '../index/index-warnings.ts'
-import { Progress } from '../output/progress.ts'
+import { Progress, progressBar } from '../output/progress.ts'
 
 export interface ImportSource extends FileOptions {
   /** A path, or `-` for stdin. */
@@ -96,7 +96,7 @@ export async function runImport(
       signal,
       onProgress: (records) =>
         progress.update(() => {
-          const share = sizeBytes === undefined ? '' : `${bar(context, readBytes / sizeBytes)}  `
+          const share = sizeBytes === undefined ? '' : `${progressBar(context, readBytes / sizeBytes)}  `
           return `importing ${name}  ${share}${counted(records, 'record')}`
         }),
     })
@@ -163,12 +163,3 @@ function fileSize(file: string): number | undefined {
 
 const unreadable = (cause: unknown) =>
   new DureError('invalid', `the file to import cannot be read: ${(cause as Error).message}`, { cause })
-
-const BAR_COLUMNS = 24
-
-function bar({ styles, shell }: CommandContext, share: number): string {
-  const filled = Math.round(Math.min(1, share) * BAR_COLUMNS)
-  const percent = `${Math.floor(Math.min(1, share) * 100)}`.padStart(3)
-  if (!shell.stderr.isTTY) return `${percent} %`
-  return `${styles.stderr('good', '━'.repeat(filled))}${styles.stderr('quiet', '─'.repeat(BAR_COLUMNS - filled))} ${percent} %`
-}

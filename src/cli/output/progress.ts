@@ -1,4 +1,5 @@
 import type { Writable } from 'node:stream'
+import type { CommandContext } from '../command-context.ts'
 
 /** The minimum time between progress updates on a terminal. `LINE_INTERVAL_MS` applies to other outputs. */
 const REDRAW_INTERVAL_MS = 100
@@ -44,4 +45,14 @@ export class Progress {
     if (this.#isDrawn) this.#stream.write('\n')
     this.#isDrawn = false
   }
+}
+
+const BAR_COLUMNS = 24
+
+/** A percentage, after a bar if stderr is a terminal. */
+export function progressBar({ styles, shell }: CommandContext, share: number): string {
+  const filled = Math.round(Math.min(1, share) * BAR_COLUMNS)
+  const percent = `${Math.floor(Math.min(1, share) * 100)}`.padStart(3)
+  if (!shell.stderr.isTTY) return `${percent} %`
+  return `${styles.stderr('good', '━'.repeat(filled))}${styles.stderr('quiet', '─'.repeat(BAR_COLUMNS - filled))} ${percent} %`
 }

@@ -35,20 +35,19 @@ const serverRoutes = [documentRoute, capabilitiesRoute]
  * contents lists, metrics, and their OpenAPI document. The dashboard and `adminApp` serve them.
  */
 export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOptions): Hono<NodeEnv> {
-  const guardRoute = ({ operationId, access }: RouteDescription) =>
-    guard((c) => operationOf(operationId, access, c))
+  const guardRoute = (route: RouteDescription, defaults?: Readonly<Record<string, string>>) =>
+    guard((c) => ({
+      id: route.operationId,
+      access: route.access,
+      params: { ...defaults, ...c.req.query(), ...paramsOf(route, c) },
+    }))
   let json: string | undefined
   const server = { capabilities, document: (): string => (json ??= JSON.stringify(servedDocument())) }
   const listCache = createListCache()
   const routers = [
     routerOf(storeRoutes, {
       dependenciesOf: async () => keyDependenciesOf(await dure()),
-      guard: (route) =>
-        guard((c) => ({
-          id: route.operationId,
-          access: route.access,
-          params: { keyspace: 'default', ...c.req.query(), ...paramsOf(route, c) },
-        })),
+      guard: (route) => guardRoute(route, { keyspace: 'default' }),
     }),
     routerOf([contentsRoute], {
       dependenciesOf: async () => ({ store: (await dure()).store, listCache }),

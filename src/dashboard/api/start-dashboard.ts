@@ -21,7 +21,7 @@ import { ClusterObserver, type ObserverOptions } from '../../server/observer/clu
 import { refuseCrossSiteRequests } from '../../server/transport/cross-site-requests.ts'
 import type { NodeEnv } from '../../server/transport/environment.ts'
 import { respondNotFound, respondWithError } from '../../server/transport/error-responses.ts'
-import { slowClientLimits } from '../../server/transport/slow-client-limits.ts'
+import { respondToClientError, slowClientLimits } from '../../server/transport/slow-client-limits.ts'
 import type { ClusterAction } from '../action.ts'
 import { actionRoute } from './action-route.ts'
 import { dataRoutes } from './data-routes.ts'
@@ -138,6 +138,7 @@ export async function startDashboard(
     fetch: application.fetch,
     serverOptions: slowClientLimits,
   }) as Server
+  server.on('clientError', respondToClientError)
   await listen(server, options.port).catch(() => listen(server, 0))
   const rounds = setInterval(() => void observer.observeUnwatched(), IDLE_ROUND_MS)
   rounds.unref()

@@ -10,6 +10,8 @@ export function nodeRequestParts(
   const disconnected = new AbortController()
   if (response.destroyed) disconnected.abort()
   response.once('close', () => response.writableFinished || disconnected.abort())
+  // On HTTP/2, the body of a cancelled request ends like a complete one.
+  request.once('aborted', () => disconnected.abort())
   // Drop HTTP/2 pseudo-headers such as `:path`, but use `:authority` as the `host` header if there is none.
   const headers = Object.entries({ host: request.headers[':authority'], ...request.headers }).flatMap(
     ([name, value]) => (value === undefined || name.startsWith(':') ? [] : [[name, String(value)] as const]),

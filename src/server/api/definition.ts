@@ -72,6 +72,8 @@ export interface RouteDefinition<
     readonly content: Readonly<Record<string, z.ZodType | undefined>>
     /** What to do about a body that is too large. */
     readonly advice?: string
+    /** Set if the handler reads the body itself, as a stream of any size. */
+    readonly isStreamed?: true
   }
   readonly requiresBody?: true
   /** The maximum size of the body (default `BODY_BYTES_MAX`). */

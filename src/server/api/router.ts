@@ -50,8 +50,14 @@ export function routePathOf(c: Context): string | undefined {
 }
 
 /** The parameters in the path of a request, not yet validated. */
-export const paramsOf = ({ path }: { readonly path: string }, c: Context): Record<string, string> =>
-  path.endsWith(KEY) ? { key: keyInPath(c, path.slice(0, -KEY.length)) } : c.req.param()
+export function paramsOf({ path }: { readonly path: string }, c: Context): Record<string, string> {
+  const params: Record<string, string> = c.req.param()
+  if (!path.endsWith(KEY)) return params
+  const prefix = path
+    .slice(0, -KEY.length)
+    .replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(params[name]!))
+  return { ...params, key: keyInPath(c, prefix) }
+}
 
 /** Validates a request, runs the route's handler, and builds the response. */
 export async function serve<Dependencies>(
@@ -66,7 +72,8 @@ export async function serve<Dependencies>(
     ? parse(route.query, route.takesFirstValue ? c.req.query() : queryOf(c), 'the query')
     : {}
   const { rawBody, bodyBytesMax = BODY_BYTES_MAX } = route
-  const bytes = route.body || rawBody ? await readLimited(c.req.raw, bodyBytesMax) : NO_BYTES
+  const bytes =
+    route.body || (rawBody && !rawBody.isStreamed) ? await readLimited(c.req.raw, bodyBytesMax) : NO_BYTES
   if (bytes === undefined) {
     const limit = bodyBytesMax < 1 << 20 ? `${bodyBytesMax >> 10} KiB` : `${bodyBytesMax >> 20} MiB`
     return respondTooLarge(

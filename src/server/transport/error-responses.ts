@@ -26,6 +26,11 @@ export function respondMethodNotAllowed(c: Context, allowed: string) {
   return respond(c, 405, 'invalid', `${c.req.method} is not allowed here: use ${allowed}`)
 }
 
+export function respondRangeNotSatisfiable(c: Context, sizeBytes: number): Response {
+  c.header('content-range', `bytes */${sizeBytes}`)
+  return respond(c, 416, 'invalid', `the range selects none of the ${sizeBytes} bytes: start it earlier`)
+}
+
 function respond(c: Context, status: ContentfulStatusCode, code: Problem['code'], message: string) {
   const problem: Problem = { code, outcome: 'failed', message, retryable: false }
   return c.json(problem, status)

@@ -34,6 +34,7 @@ export const problemDescriptions = {
   410: 'The position has been compacted: read the current state and start again.',
   412: 'The expected version is not the current one. Nothing was changed.',
   413: 'The body is too large. Nothing was changed.',
+  416: 'The range begins after the last byte. `Content-Range` has the size.',
   431: 'The URL and the headers are larger than 16 KiB. Nothing was changed.',
   500: 'A disk error, corrupt data or a bug. `outcome` says whether the request may have been applied.',
   503: 'There is no leader or majority, or the node is overloaded. Nothing was changed: retry.',

@@ -34,11 +34,24 @@ export async function readLimited(request: Request, bytesMax: number): Promise<U
     }
     return Buffer.concat(chunks)
   } catch (cause) {
-    if (cause instanceof DureError) throw cause
-    const message = 'the request ended before its body was complete: nothing was done'
-    throw new DureError('aborted', message, { cause })
+    throw incomplete(cause)
   }
 }
+
+/** Yields a body of any size. Errors: `aborted` if the client disconnects partway. */
+export async function* streamBody(request: Request): AsyncGenerator<Uint8Array> {
+  try {
+    yield* request.body?.values({ preventCancel: true }) ?? []
+    request.signal.throwIfAborted()
+  } catch (cause) {
+    throw incomplete(cause)
+  }
+}
+
+const incomplete = (cause: unknown): DureError =>
+  cause instanceof DureError
+    ? cause
+    : new DureError('aborted', 'the request ended before its body was complete: nothing was done', { cause })
 
 /** Parses a JSON body. An empty body is `{}`. */
 export function parseBody(bytes: Uint8Array, contentType: string | undefined): unknown {
@@ -47,13 +60,17 @@ export function parseBody(bytes: Uint8Array, contentType: string | undefined): u
     const found = contentType === undefined ? 'missing' : JSON.stringify(contentType)
     throw new DureError('invalid', `the content type is ${found}: send "content-type: application/json"`)
   }
-  const json = documentText(bytes)
+  return parseJson(documentText(bytes), 'the body')
+}
+
+/** Parses JSON from a client. Errors: `invalid`, also if parsing would round an integer. */
+export function parseJson(json: string, what: string): unknown {
   checkJsonDepth(json)
   let body: unknown
   try {
     body = JSON.parse(json)
   } catch (cause) {
-    throw new DureError('invalid', `the body is not JSON: ${(cause as Error).message}`, { cause })
+    throw new DureError('invalid', `${what} is not JSON: ${(cause as Error).message}`, { cause })
   }
   refuseInexactIntegers(json)
   return body

@@ -8,6 +8,8 @@ export interface AdminRequest<Native> {
   readonly headers: Iterable<readonly [string, string]>
   /** Read only after the request has been authorized. */
   readonly body: () => AsyncIterable<Uint8Array>
+  /** Whether a middleware has consumed the body, so that `body` may yield other bytes than the client sent. */
+  readonly wasBodyRead?: (() => boolean) | undefined
   /** Aborts when the client disconnects. */
   readonly signal: AbortSignal
 }

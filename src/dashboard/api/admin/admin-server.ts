@@ -19,8 +19,7 @@ import type { AdminOptions } from './admin-options.ts'
 import type { AdminHandler, AdminRequest } from './admin-request.ts'
 
 /** The state of one request. */
-interface Exchange<Native> {
-  readonly native: Native
+interface Exchange<Native> extends Pick<AdminRequest<Native>, 'native' | 'wasBodyRead'> {
   /** A stub for Node.js's `IncomingMessage`, which the key-value routes expect. They read only its `url`. */
   readonly incoming: { readonly url: string }
   thrownByAuthorize?: { readonly error: unknown }
@@ -121,6 +120,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     const url = new URL(`http://localhost/${request.target.replace(/^\//, '')}`)
     const exchange: Exchange<Native> = {
       native: request.native,
+      wasBodyRead: request.wasBodyRead,
       incoming: { url: url.pathname + url.search },
     }
     const response = await application.fetch(webRequest(url, request), exchange)

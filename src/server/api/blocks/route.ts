@@ -9,7 +9,7 @@ import { callQuery, idempotencyKeyHeader, noFields } from '../schemas.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 
 /** What the handler of a building block's route receives. */
-export interface RouteRequest<Params, Query, Body> {
+export interface RouteRequest<Params, Query, Body> extends Pick<ValidRequest, 'c'> {
   readonly dure: Dure
   /**
    * A client for the server's own checks, which may read rows that the caller's role does not cover. Never
@@ -52,8 +52,9 @@ interface BlockRoute<
    * apply a retried request twice.
    */
   readonly acceptsIdempotencyKey?: true
-  readonly response: Result
-  handle(request: RouteRequest<z.output<Params>, z.output<Query>, z.output<Body>>): Promise<z.output<Result>>
+  handle(
+    request: RouteRequest<z.output<Params>, z.output<Query>, z.output<Body>>,
+  ): Promise<z.output<Result> | Response>
 }
 
 /**
@@ -64,7 +65,7 @@ export const route = <
   Params extends z.ZodObject,
   Query extends z.ZodObject,
   Body extends z.ZodType,
-  Result extends z.ZodType,
+  Result extends z.ZodType = z.ZodNever,
 >(
   definition: BlockRoute<Params, Query, Body, Result>,
 ): Route => ({
@@ -74,7 +75,7 @@ export const route = <
   ...(definition.acceptsIdempotencyKey && {
     headers: idempotencyKeyHeader('A request with the same key is applied only once.'),
   }),
-  body: definition.method === 'GET' ? undefined : (definition.body ?? noFields),
+  body: definition.method === 'GET' || definition.rawBody ? undefined : (definition.body ?? noFields),
   handle: (request, dependencies) => handle(definition, request, dependencies),
 })
 
@@ -102,6 +103,7 @@ async function handle(
   try {
     const call = { signal, timeoutMs: timeout_ms as number | undefined }
     return await definition.handle({
+      c,
       dure,
       overview,
       params,

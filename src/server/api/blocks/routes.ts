@@ -1,4 +1,5 @@
 import { activityRoutes } from './activity-routes.ts'
+import { blobRoutes } from './blob-routes.ts'
 import { commitRoutes } from './commit-routes.ts'
 import { consumerRoutes } from './consumer-routes.ts'
 import { jobRoutes } from './job-routes.ts'
@@ -26,4 +27,5 @@ export const apiRoutes: readonly Route[] = [
   ...scheduleRoutes,
   ...limiterRoutes,
   ...commitRoutes,
+  ...blobRoutes,
 ]

@@ -36,8 +36,7 @@ test('it has the routes that there are, and no others', () => {
   const served = routes
     .filter(({ method }) => method !== 'ALL')
     .map(
-      ({ method, path }) =>
-        `${method} ${path.replace('/v1/keys/*', '/v1/keys/{key}').replace(/:(\w+)/g, '{$1}')}`,
+      ({ method, path }) => `${method} ${path.replace('/keys/*', '/keys/{key}').replace(/:(\w+)/g, '{$1}')}`,
     )
   expect(operations.map(([name]) => name).sort()).toEqual([...new Set(served)].sort())
 })

@@ -36,6 +36,7 @@ export function openApiDocument(version: string): Document {
       { name: 'schedules', description: 'Recurring jobs.' },
       { name: 'topics', description: 'Publish events, and consume them as a group.' },
       { name: 'sagas', description: 'Start, signal and inspect durable workflows.' },
+      { name: 'blobs', description: 'Upload and download large values as streams.' },
       { name: 'locks', description: 'Distributed locks with fencing tokens.' },
       { name: 'limiters', description: 'Rate limits that all callers share.' },
       { name: 'cluster', description: 'Status, health checks, metrics and backups.' },

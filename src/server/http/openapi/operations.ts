@@ -18,7 +18,7 @@ function operationOf(route: RouteDescription): Operation {
   const { tag, operationId, summary, description, query, headers, body, rawBody, response } = route
   const statuses: ProblemStatus[] = [403, 431, 500, ...(route.problems ?? [])]
   if (query || body || rawBody) statuses.push(400)
-  if (body || rawBody) statuses.push(413)
+  if (body || (rawBody && !rawBody.isStreamed)) statuses.push(413)
   if (!route.isLocal) statuses.push(503, 504)
   const replies = {
     ...(response && { 200: { description: 'Success.', body: response } }),
