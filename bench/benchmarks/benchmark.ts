@@ -24,6 +24,10 @@ export const SUMMARY_PARTS = [
   'postgres-jobs',
   'postgres-locks-sagas',
   'postgres-clients',
+  'blob-memory',
+  'blob-writes',
+  'blob-cluster',
+  'blob-postgres',
 ] as const
 export type SummaryPart = (typeof SUMMARY_PARTS)[number]
 

@@ -75,7 +75,7 @@ function resultCell(row: Row): string {
     isHigherBetter(row) ? value >= bound : value <= bound
   if (target !== undefined && 'figure' in target) return reaches(dure, target.figure) ? 'met' : '**missed**'
   const ratio = ratioOf(row)
-  if (ratio === undefined) return '**no peer**'
+  if (ratio === undefined) return row.peer === undefined ? '' : '**no peer**'
   if (target !== undefined) return reaches(ratio, target.ratio) ? 'met' : '**missed**'
   return reaches(ratio, 1) ? 'faster' : '**slower**'
 }
@@ -103,5 +103,5 @@ const times = (ratio: number): string => `${formatNumber(ratio)} ×`
 
 function withUnit(value: number, { unit }: Row): string {
   if (unit === 'cores') return `${value.toFixed(3)} cores`
-  return unit === 'ms' || unit === 'µs' ? `${formatNumber(value)} ${unit}` : `${formatNumber(value)}${unit}`
+  return /^\p{L}/u.test(unit) ? `${formatNumber(value)} ${unit}` : `${formatNumber(value)}${unit}`
 }

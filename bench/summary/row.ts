@@ -4,8 +4,8 @@ export interface RowDefinition {
   readonly load: string
   /** What Dure is compared with, if anything. */
   readonly peer?: string
-  /** Higher is better for `/s`, and lower for the other units. A count has the empty unit. */
-  readonly unit: '/s' | 'ms' | 'µs' | '%' | 'cores' | ''
+  /** Higher is better for rates, and lower for the other units. A count has the empty unit. */
+  readonly unit: '/s' | 'MB/s' | 'MB' | 'ms' | 'µs' | '%' | 'cores' | ''
   /** A bound on the ratio, or on Dure's own figure. */
   readonly target?: { readonly ratio: number } | { readonly figure: number }
 }
@@ -26,4 +26,4 @@ export interface Row extends RowDefinition, Partial<Figures> {
 export const ratioOf = ({ dure, other }: Row): number | undefined =>
   dure === undefined || other === undefined ? undefined : dure / other
 
-export const isHigherBetter = ({ unit }: RowDefinition): boolean => unit === '/s'
+export const isHigherBetter = ({ unit }: RowDefinition): boolean => unit.endsWith('/s')

@@ -3,6 +3,7 @@ import type { Report, Settings, SummaryPart } from '../benchmarks/benchmark.ts'
 import { describeError } from '../report/describe-error.ts'
 import { machine } from '../report/machine.ts'
 import { changeOf, readBaseline, type Summary } from './baseline.ts'
+import { blobParts } from './blob-parts.ts'
 import { clusterParts } from './cluster-parts.ts'
 import { formatSummary } from './format-summary.ts'
 import { JOB_PARTS } from './job-parts.ts'
@@ -13,7 +14,11 @@ import { SharedClusters } from './shared-clusters.ts'
 /** Measures the headline loads one after another, and reports them in one table. */
 export async function summary(settings: Settings): Promise<Report<Summary>> {
   const baseline = settings.baseline === undefined ? undefined : readBaseline(settings.baseline)
-  const parts: Readonly<Record<SummaryPart, Part>> = { ...clusterParts(settings), ...JOB_PARTS }
+  const parts: Readonly<Record<SummaryPart, Part>> = {
+    ...clusterParts(settings),
+    ...JOB_PARTS,
+    ...blobParts(settings),
+  }
   const clusters = new SharedClusters(settings)
   // The measured rows are worth more than a failed clean-up, and the exit of this process ends the servers.
   const stopClusters = () =>
