@@ -73,13 +73,53 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     }
   })
 
+  test.for([{}, newest(2)])(
+    'a value expires after its TTL, and the older one stays gone: %j',
+    async (options) => {
+      await using dure = await client(options)
+      const rows = dure.keyspace<number>('expiring', 'write' in options ? eventual : {})
+      const ttlMs = 1_500
+      await rows.put('a', 0, call)
+      await rows.put('kept', 1, { ...call, ttlMs })
+      await rows.put('kept', 2, call)
+      await rows.commit({ operations: [{ kind: 'put', key: 'b', value: 1, ttlMs }] }, call)
+      const beganMs = Date.now()
+      const { version } = await rows.put('a', 1, { ...call, ttlMs })
+      await expect.poll(async () => (await rows.get('a', call)).exists, { timeout: 60_000 }).toBe(false)
+      expect(Date.now() - beganMs).toBeGreaterThanOrEqual(ttlMs)
+      expect(await rows.getMany(['b', 'kept'], call)).toMatchObject([{ exists: false }, { value: 2 }])
+      const listed: string[] = []
+      for await (const { key } of rows.list(call)) listed.push(key)
+      expect(listed).toEqual(['kept'])
+      expect((await rows.put('a', 2, call)).version).toBeGreaterThan(version)
+    },
+  )
+
+  test('a comparison fails if the value expires between its read and its write', async () => {
+    const { prototype } = (await import('cassandra-driver')).default.Client
+    await using dure = await client()
+    const rows = dure.keyspace<number>('racing')
+    const { version } = await rows.put('a', 1, { ...call, ttlMs: 2_000 })
+    const { execute } = prototype
+    const delaying = vi.spyOn(prototype, 'execute').mockImplementation(async function (
+      this: unknown,
+      ...args
+    ) {
+      while (args[0].startsWith('begin batch') && (await rows.get('a', call)).exists) await pause(100)
+      return Reflect.apply(execute, this, args)
+    })
+    onTestFinished(() => delaying.mockRestore())
+    await expect(rows.put('a', 2, { ...call, ifVersion: version })).rejects.toMatchObject({
+      code: 'comparison-failed',
+    })
+  })
+
   test('what it cannot promise is refused by name', async () => {
     await using dure = await client()
     await using weak = await client(newest(1))
     const [rows, weakRows] = [dure.keyspace('refused'), weak.keyspace('refused', eventual)]
     const refused: [string, () => Promise<unknown>][] = [
       ['several keys', () => dure.transact((tx) => void ['a', 'b'].map((key) => tx.put(rows, key, 1)))],
-      ['times to live', () => rows.put('a', 1, { ttlMs: 1_000 })],
       ['idempotency keys', () => rows.put('a', 1, { idempotencyKey: 'once' })],
       ['watches', async () => rows.watch()],
       ['cassandra has no', () => dure.lock('a', () => {})],
@@ -119,7 +159,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     const { execute } = prototype
     const losing = vi.spyOn(prototype, 'execute').mockImplementation(async function (this: unknown, ...args) {
       const answer: unknown = await Reflect.apply(execute, this, args)
-      if (!args[0].startsWith('update')) return answer
+      if (!args[0].startsWith('begin batch')) return answer
       losing.mockRestore()
       await rows.put('a', 'rival', call)
       throw new Error('the connection broke')

@@ -179,7 +179,7 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     })
     expect(remote).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('cannot be read with --connect'),
+      stderr: expect.stringContaining('1 key kept the remaining TTL'),
     })
 
     const refused = await run('copy', '--from', cluster.directory, '--to', server.url, '--to-schema', 'back')
@@ -447,9 +447,12 @@ test.runIf(requireEtcd())(
     await using plain = await open({ engine: etcd({ endpoints: cluster.endpoints }) })
     await plain.keyspace('cache').put('long', 1, { ttlMs: DAY_MS })
     const names = ['--keyspace', 'cache', '--to-keyspace', 'cache-2']
-    expect((await run('copy', ...names, '--etcd', `${cluster.endpoints}`)).stderr).toContain(
-      '1 key kept the remaining TTL',
-    )
+    await plain.keyspace('cache').put('leased', 1, { lease: await plain.lease({ ttlMs: 60_000 }) })
+    const { stderr } = await run('copy', ...names, '--etcd', `${cluster.endpoints}`)
+    expect(stderr).toMatch(/leases are not copied.*1 key kept the remaining TTL/s)
+    const { stdout } = await run('export', '--keyspace', 'cache-2', '--etcd', `${cluster.endpoints}`)
+    // Keys share etcd leases, so each of the two puts added a sixteenth.
+    expect(JSON.parse(stdout.split('\n')[1]!).ttl_ms / DAY_MS).toBeCloseTo((17 / 16) ** 2)
   },
   60_000,
 )

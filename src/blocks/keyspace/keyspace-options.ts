@@ -45,12 +45,13 @@ export const optionNames: Names<KeyspaceOptions<unknown>> = {
   indexes: true,
 }
 
+const { withExpiry: _, ...listedRangeNames } = rangeNames
 export const listNames: Names<ListOptions> = {
   prefix: true,
   from: true,
   to: true,
   onUnreadable: true,
-  ...rangeNames,
+  ...listedRangeNames,
 }
 export const notInList = { ...notInWatches, range: 'pass `from` and `to` as top-level options' }
 export const keyspaceWatchNames: Names<KeyspaceWatchOptions> = {

@@ -8,7 +8,7 @@ export interface ListedEntry<Value> {
   readonly version: Version
 }
 
-export interface ListOptions extends RangeOptions {
+export interface ListOptions extends Omit<RangeOptions, 'withExpiry'> {
   /** Lists only the keys that start with this string. */
   readonly prefix?: string | undefined
   /**

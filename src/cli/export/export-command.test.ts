@@ -96,13 +96,46 @@ test('import restores the bytes of every key and value', async () => {
   ])
   const { stdout, stderr } = await run(['export'])
   expect(stdout).toContain(`{"key":"v0","encoding":"json","value":${values[0]}}\n`)
-  expect(stderr).toContain('TTLs are not exported')
+  expect(stderr).not.toContain('warning')
   expect(await run(['import', '-', '--keyspace', 'copy'], stdout)).toMatchObject({ code: exitCodes.fine })
   expect(await stored('copy')).toEqual(await stored('default'))
 })
 
+test('an import restores, replaces or drops the TTLs of an export, and every other loss is reported', async () => {
+  await using store = open()
+  await store.put(utf8('default\0a'), utf8('1'), { ttlMs: 5_000 })
+  await store.put(utf8('default\0b'), utf8('2'), { lease: await store.lease({ ttlMs: 5_000 }) })
+  const { stdout, stderr } = await run(['export'])
+  expect(stderr).toContain('leases are not exported: 1 key')
+  expect((await run(['export', '--format', 'csv'])).stderr).toContain('CSV omits the TTLs of 1 key')
+  const ttlsAfter = async (lines: string, ...flags: string[]): Promise<unknown[]> => {
+    await run(['import', '-', '--keyspace', 'copy', ...flags], lines)
+    const copy = await run(['export', '--keyspace', 'copy'])
+    return copy.stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line).ttl_ms)
+  }
+  expect(await ttlsAfter(stdout)).toEqual([5_000, undefined])
+  expect(await ttlsAfter(stdout.replace('5000', '1'))).toEqual([100, undefined])
+  expect(await ttlsAfter(stdout, '--ttl', '1m')).toEqual([60_000, 60_000])
+  expect(await ttlsAfter(stdout, '--drop-ttls')).toEqual([undefined, undefined])
+})
+
+test('a cluster that cannot report TTLs is exported with a warning', async () => {
+  await numbered(1)
+  const range: KeyValueStore['range'] = (keys, options) => {
+    if (options?.withExpiry) throw new DureError('unsupported', 'upgrade every member')
+    return open().range(keys, options)
+  }
+  const { stdout, stderr } = await run(['export'], '', () => replaceCalls(open(), { range }))
+  expect(stdout).toContain('"k0"')
+  expect(stderr).toContain('TTLs are not exported')
+})
+
 test.for([
   ['{"id":1}', '--key is required'],
+  ['{"key":"a","encoding":"json","value":1,"ttl_ms":0}', '"ttl_ms" is 0'],
   ['{"key":"a","encoding":"json","value":1,"owner":"b"}', '--key is required'],
   ['{"key":"a","encoding":"base64","value":"?"}', 'not valid base64'],
   ['{"key":"a","encoding":"json","value":1,"siblings":[{"encoding":"text","value":"2"}]}', '--drop-siblings'],

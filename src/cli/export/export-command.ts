@@ -24,7 +24,7 @@ export function addExportCommand(program: Command, context: CommandContext): voi
   ])
     .summary('export a keyspace as JSON Lines or CSV')
     .description(
-      'write all keys and values of a keyspace to a file, or to stdout. The file gets its name only when it is complete. TTLs are not exported.',
+      'write all keys and values of a keyspace to a file, or to stdout. The file gets its name only when it is complete. JSON Lines includes the remaining TTLs.',
     )
     .addOption(
       new Option('--format <name>', 'file format (default: from the file name, or jsonl)').choices([
@@ -48,7 +48,7 @@ async function exportKeyspace(
   checkKeyspace(keyspace)
   const beganMs = performance.now()
   const target = { file, separator: separatorOf(file, flags), overwrite: flags.overwrite === true }
-  const { records, isSnapshot, mayExpire } = await runExport(context, target, options)
+  const { records, isSnapshot, expiring, leased } = await runExport(context, target, options)
   const tookMs = performance.now() - beganMs
   const { stderr } = context.styles
   const where = `of keyspace ${keyspace} to ${file === '-' ? 'stdout' : file}`
@@ -59,8 +59,10 @@ async function exportKeyspace(
   if (records === 0) warn(context, `keyspace ${keyspace} has no keys; --keyspace selects another one`)
   else if (!isSnapshot)
     say(context, stderr('quiet', 'not a snapshot: writes made during the export may be missing'))
-  if (records > 0 && mayExpire)
-    warn(context, 'TTLs are not exported: imported keys do not expire, unless dure import has --ttl')
+  if (expiring > 0 && target.separator !== undefined)
+    warn(context, `CSV omits the TTLs of ${counted(expiring, 'key')}: export JSON Lines to keep them`)
+  if (leased > 0)
+    warn(context, `leases are not exported: ${counted(leased, 'key')} will be permanent after an import`)
   // Print the JSON summary only if the export went to a file. On stdout, it would be read as one more record.
   if (options.json && file !== '-')
     await writeJson(context, { records, snapshot: isSnapshot, took_ms: Math.round(tookMs) })

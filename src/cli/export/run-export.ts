@@ -29,8 +29,10 @@ export interface Exported {
   readonly records: number
   /** Whether all records come from one snapshot. */
   readonly isSnapshot: boolean
-  /** Whether some keys may have had a TTL, which an export does not record. */
-  readonly mayExpire: boolean
+  /** The number of keys with a TTL. */
+  readonly expiring: number
+  /** The number of keys on a lease, which an export does not record. */
+  readonly leased: number
 }
 
 type Chunks = AsyncIterable<string | Uint8Array>
@@ -94,8 +96,9 @@ async function writeLines(
   const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
   const isSnapshot = !isLeaderless && !(settings?.copy === 'consensus' && consistency === 'eventual')
   const progress = new Progress(context.shell.stderr)
+  let withExpiry = true
   for (let attempt = 1; ; attempt++) {
-    let records = 0
+    let [records, expiring, leased] = [0, 0, 0]
     try {
       for await (const entries of scanKeyspace(store, {
         ...call,
@@ -103,15 +106,25 @@ async function writeLines(
         consistency,
         hasSiblings,
         read,
+        withExpiry,
       })) {
         await lines.appendFile(entries.map(entryLine).join(''))
         records += entries.length
+        expiring += entries.filter(({ ttlMs }) => ttlMs !== undefined).length
+        leased += entries.filter(({ isLeased }) => isLeased).length
         progress.update(() => `exporting ${keyspace}  ${counted(records, 'record')}`)
       }
       progress.abandon()
-      return { records, isSnapshot, mayExpire: store.guarantees.leases && !isLeaderless }
+      if (!withExpiry && !isLeaderless)
+        warn(context, 'TTLs are not exported until every member is upgraded: imported keys will not expire')
+      return { records, isSnapshot, expiring, leased }
     } catch (error) {
       progress.abandon()
+      // An older cluster refuses `withExpiry` before the first row. Any other refusal recurs in the next attempt.
+      if (error instanceof DureError && error.code === 'unsupported' && attempt === 1 && records === 0) {
+        withExpiry = false
+        continue
+      }
       if (!(error instanceof DureError) || error.code !== 'snapshot-expired' || attempt === SCAN_ATTEMPTS)
         throw error
       warn(

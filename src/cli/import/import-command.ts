@@ -17,6 +17,7 @@ interface ImportFlags extends FileOptions {
   readonly key?: string
   readonly concurrency: number
   readonly ttl?: number
+  readonly dropTtls?: boolean
   readonly dropSiblings?: boolean
 }
 
@@ -45,6 +46,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     )
     .option('--encoding <name>', 'such as windows-1252 (default: UTF-8 or UTF-16)')
     .option('--ttl <duration>', 'time to live of every imported key, such as 30m or 7d', timeToLive)
+    .option('--drop-ttls', 'ignore the TTLs in an export')
     .option('--drop-siblings', 'import only the first of the concurrent values of an exported key')
     .option(
       '--concurrency <records>',

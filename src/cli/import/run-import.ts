@@ -26,6 +26,7 @@ export interface ImportSource extends FileOptions {
   readonly keyspace: string
   readonly concurrency: number
   readonly ttlMs?: number | undefined
+  readonly dropTtls?: boolean | undefined
   readonly dropSiblings?: boolean | undefined
 }
 
@@ -42,7 +43,7 @@ export async function runImport(
   store: KeyValueStore,
   source: ImportSource,
 ): Promise<ImportResult> {
-  const { file, keyspace, concurrency, template, ttlMs, dropSiblings } = source
+  const { file, keyspace, concurrency, template, ttlMs, dropTtls, dropSiblings } = source
   const signal = context.shell.interrupted
   checkKeyspace(keyspace)
   const key = template === undefined ? undefined : parseKeyTemplate(template)
@@ -91,6 +92,7 @@ export async function runImport(
       isExported,
       target,
       ttlMs,
+      dropTtls,
       dropSiblings,
       patienceMs: PATIENCE_MS,
       signal,

@@ -5,8 +5,6 @@ import { Readable } from 'node:stream'
 import { afterAll, expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
-import type { GlobalOptions } from '../options.ts'
-import type { Shell } from '../shell.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 import { readExpiries } from './keyspace-expiries.ts'
 
@@ -29,10 +27,12 @@ afterAll(async () => {
   rmSync(directory, { recursive: true })
 })
 
-const run = (...args: readonly string[]) =>
-  runInProcess(['--connect', '127.0.0.1:7001', '--timeout-ms', '60000', 'copy', ...args], {
+const command = (args: readonly string[], stdin = '') =>
+  runInProcess(['--connect', '127.0.0.1:7001', '--timeout-ms', '60000', ...args], {
+    stdin,
     store: () => shared,
   })
+const run = (...args: readonly string[]) => command(['copy', ...args])
 const copy = (from: string, to: string, ...rest: readonly string[]) =>
   run('--keyspace', from, '--to-keyspace', to, ...rest)
 const read = async (name: string, key: string) => (await dure.keyspace(name).get(key, call)).value
@@ -83,8 +83,7 @@ test('siblings and sets are kept, and what does not fit is named before any writ
 })
 
 async function ttlsOf(keyspace: string): Promise<Record<string, number>> {
-  const shell = { env: {}, interrupted: new AbortController().signal } as Shell
-  const [found] = (await readExpiries(store, [keyspace], shell, call as GlobalOptions))!
+  const found = await readExpiries(store, keyspace, call)
   const hours = (deadlineMs: number): number => Math.round((deadlineMs - performance.now()) / HOUR_MS)
   return Object.fromEntries([...found!.deadlinesMs].map(([key, deadlineMs]) => [key, hours(deadlineMs)]))
 }
@@ -95,20 +94,29 @@ test('TTLs are kept through every kind that has them, and their loss is named', 
   await dure.createKeyspace('ttl-split', { split: 'ring', partitions: 2 }, call)
   await dure.createKeyspace('ttl-primary', { copy: 'primary' }, call)
   await dure.createKeyspace('ttl-quorum', {}, call)
+  await dure.createKeyspace('ttl-siblings', { conflicts: 'siblings' }, call)
   const keys = dure.keyspace('ttl')
   await keys.put('permanent', 0, call)
   for (const hours of [1, 2, 3]) await keys.put(`k${hours}`, hours, { ...call, ttlMs: hours * HOUR_MS })
   // Simulate leftovers of an earlier copy: `k1` lacks its TTL, and `gone` has since expired in the source.
   await dure.keyspace('ttl-split').put('k1', 1, call)
   await dure.keyspace('ttl-back').put('gone', 1, { ...call, ttlMs: 59_000 })
-  const names = ['ttl', 'ttl-split', 'ttl-primary', 'ttl-back']
+  const names = ['ttl', 'ttl-split', 'ttl-primary', 'ttl-quorum', 'ttl-back']
   for (const [i, to] of names.slice(1).entries()) {
     const { stdout, stderr } = await copy(names[i]!, to, '--json')
     expect(stderr).toBe('')
     expect(JSON.parse(stdout)).toMatchObject({ keys: 4, expiring: 3 })
     expect(await ttlsOf(to)).toMatchObject({ k1: 1, k2: 2, k3: 3 })
   }
-  expect((await copy('ttl', 'ttl-quorum', '--json')).stderr).toContain('cannot hold TTLs: it keeps 3 keys')
+  for (const name of names) {
+    const { stdout } = await command(['export', '--keyspace', name])
+    await dure.keyspace(name).put('k1', 'permanent', call)
+    expect(await command(['import', '-', '--keyspace', name], stdout)).toMatchObject({ code: 0 })
+    expect(await ttlsOf(name)).toMatchObject({ k1: 1, k2: 2, k3: 3 })
+  }
+  const line = '{"key":"a","encoding":"json","value":1,"ttl_ms":1000}'
+  expect((await command(['import', '-', '--keyspace', 'ttl-siblings'], line)).stderr).toContain('--drop-ttls')
+  expect((await copy('ttl', 'ttl-siblings', '--json')).stderr).toContain('cannot hold TTLs: it keeps 3 keys')
   expect((await copy('ttl', 'ttl-none', '--drop-ttls')).code).toBe(0)
   expect(await ttlsOf('ttl-none')).toEqual({})
   await using lease = await dure.lease({ ttlMs: 60_000 })

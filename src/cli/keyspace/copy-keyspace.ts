@@ -25,7 +25,7 @@ import {
   ttlMsOf,
   writeEntry,
 } from './keyspace-entries.ts'
-import type { Expiries } from './keyspace-expiries.ts'
+import { type Expiries, readExpiries } from './keyspace-expiries.ts'
 
 const CONCURRENT_WRITES = 64
 const NAMED_MAX = 5
@@ -92,11 +92,10 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
     if (!(await keyspaceExists(store, from, call)))
       refuseArgument(`the keyspace ${from} has no keys and no settings`, 'check its name')
     const [before, after] = [await settingsOf(store, from, call), await settingsOf(store, to, call)]
-    const mayExpire = before?.copy !== 'quorum' && store.guarantees.leases && !options.dropTtls
-    // Imported lazily, because it loads the storage engines.
-    const { readExpiries } = await import('./keyspace-expiries.ts')
-    const [own, other] = (mayExpire && (await readExpiries(store, [from, to], context.shell, options))) || []
-    const holdsTtls = after?.copy !== 'quorum'
+    const mayExpire = shapeOf(before) === 'value' && !options.dropTtls
+    const own = mayExpire ? await readExpiries(store, from, call) : undefined
+    const other = await readExpiries(store, to, call)
+    const holdsTtls = shapeOf(after) === 'value'
     const deadlinesMs = (holdsTtls && own?.deadlinesMs) || NO_DEADLINES
     const source = { store, name: from, shape: shapeOf(before), call, deadlinesMs }
     const target = {
@@ -147,18 +146,16 @@ function lostExpiries(
 ): string[] {
   if (found === undefined)
     return [
-      `TTLs and leases cannot be read with --connect: keys of ${from} that would expire are permanent in ${to}. To keep TTLs, select a local cluster with --directory`,
+      `TTLs and leases cannot be read until every member is upgraded: keys of ${from} that would expire are permanent in ${to}`,
     ]
   const { size } = found.deadlinesMs
   return [
     ...(size > 0 && !holdsTtls
       ? [
-          `${to} is leaderless, and cannot hold TTLs: it keeps ${counted(size, 'key')} of ${from} that would expire`,
+          `${to} merges concurrent writes, and cannot hold TTLs: it keeps ${counted(size, 'key')} of ${from} that would expire`,
         ]
       : []),
-    ...(found.mayHaveLeases
-      ? [`leases are not copied: keys of ${from} on a lease are permanent in ${to}`]
-      : []),
+    ...(found.hasLeases ? [`leases are not copied: keys of ${from} on a lease are permanent in ${to}`] : []),
   ]
 }
 

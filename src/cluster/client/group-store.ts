@@ -43,7 +43,12 @@ import {
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommandOperation } from '../wire/command/command.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
-import { CLAIMS_VERSION, SELF_HEALING_VERSION, SESSIONS_VERSION } from '../wire/protocol-version.ts'
+import {
+  CLAIMS_VERSION,
+  EXPIRY_VERSION,
+  SELF_HEALING_VERSION,
+  SESSIONS_VERSION,
+} from '../wire/protocol-version.ts'
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
 import { ClusterProtocol } from './cluster-protocol.ts'
 import { commandRange } from './command-range.ts'
@@ -259,6 +264,10 @@ export class GroupStore implements KeyValueStore {
 
   async *range(range: KeyRange, options: RangeOptions = {}, part?: PartOptions): AsyncIterable<StoredRow> {
     validateRange(range, options)
+    // A directory raises its version just after it opens, but its only node is this release.
+    const isDirectory = this.guarantees.durability === 'synced'
+    if (options.withExpiry && !isDirectory && !(await this.#protocol.reachesNow(EXPIRY_VERSION, options)))
+      throw new DureError('unsupported', 'this cluster cannot report TTLs yet: upgrade every member')
     const read =
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd

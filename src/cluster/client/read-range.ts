@@ -2,6 +2,7 @@ import { IN_HEAP_BYTES_MAX, smallCopy } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { Consistency } from '../wire/envelope/envelope.ts'
+import { splitExpiry } from '../wire/envelope/rows-codec.ts'
 import type { Client, Page, PageRequest } from './client.ts'
 import type { OpenViews } from './partitions/open-views.ts'
 import type { RunCall } from './run-call.ts'
@@ -49,6 +50,7 @@ export async function* readRange(
     views,
     sendsHints,
     valueBytesMax,
+    withExpiry,
   } = options
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
@@ -70,6 +72,7 @@ export async function* readRange(
         ...(reverse && { reverse }),
         ...(sendsHints && valueBytesMax !== undefined && { valueBytesMax }),
         ...(sendsHints && limit === left && { isLastPage: true }),
+        ...(withExpiry && { withExpiry }),
       }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot
@@ -84,7 +87,8 @@ export async function* readRange(
       for (const row of page.rows) {
         if (signal?.aborted) throw aborted(signal, 'failed')
         views?.renewWhenDue()
-        yield { key: owned(row.key), value: owned(row.value), version: row.version }
+        const own = { key: owned(row.key), value: owned(row.value), version: row.version }
+        yield withExpiry ? splitExpiry(own) : own
       }
       if (page.next === undefined) return
       if (reverse) to = page.next

@@ -14,7 +14,7 @@
  * | 9 | forwarded requests name their user; leases in partitions, snapshot scans across partitions, coalesced heartbeats for quiescent partitions |
  * | 10 | claims; range requests that truncate values or need no further page |
  * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
- * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests |
+ * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests; TTLs in leaderless keyspaces and in range responses |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -44,3 +44,5 @@ export const CHANGE_TRACKING_VERSION = 11
 export const KEYSPACE_REMOVAL_VERSION = 11
 /** The first protocol version that rebuilds the replicas of dead members, and spreads replicas over zones. */
 export const SELF_HEALING_VERSION = 12
+/** The first protocol version with TTLs in leaderless keyspaces, and with `withExpiry` in range requests. */
+export const EXPIRY_VERSION = 12

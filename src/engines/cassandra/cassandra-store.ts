@@ -76,7 +76,7 @@ export class CassandraStore implements KeyValueStore {
     validateValue(value)
     validatePutOptions(options, isOwnLease)
     refuseExtras({ ...options, key })
-    const write = { key, value: Buffer.from(value) }
+    const write = { key, value: Buffer.from(value), ttlMs: options.ttlMs }
     const level = this.#levels?.write
     if (level === undefined || options.ifVersion !== undefined)
       return { version: (await this.#writeOne(write, options)).version }
@@ -116,11 +116,8 @@ export class CassandraStore implements KeyValueStore {
     return this.#calls.run(options, async (call) => {
       if (key === undefined) return { committed: true, version: absent, existed: [] }
       if (operation === undefined) return this.#compare(call, key, expected)
-      return this.#write(
-        call,
-        { key, value: operation.kind === 'put' ? Buffer.from(operation.value) : null },
-        expected,
-      )
+      if (operation.kind === 'delete') return this.#write(call, { key, value: null }, expected)
+      return this.#write(call, { key, value: Buffer.from(operation.value), ttlMs: operation.ttlMs }, expected)
     })
   }
 
@@ -183,12 +180,11 @@ export class CassandraStore implements KeyValueStore {
   }
 }
 
-function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly key?: Uint8Array }): void {
+function refuseExtras({ key, idempotencyKey }: PutOptions & { readonly key?: Uint8Array }): void {
   // Reject the internal rows of building blocks such as queues. A job is a single row, so enqueueing it would succeed,
   // but no worker could ever claim it on Cassandra.
   if (key?.[0] === BLOCK_ROW) refuse('blocks other than keyspaces')
   if (idempotencyKey !== undefined) refuse('idempotency keys')
-  if (ttlMs !== undefined) refuse('times to live')
 }
 
 function refuse(what: string): never {

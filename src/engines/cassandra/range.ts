@@ -1,6 +1,7 @@
 import type { types } from 'cassandra-driver'
 import { compareBytes } from '../../foundation/bytes.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
 import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
 import { storedOf } from './rows.ts'
@@ -35,14 +36,15 @@ export async function* readRange(
     while (to === undefined || compareBytes(from, to) < 0) {
       const [before, end] = to === undefined ? ['', []] : ['and key < ?', [Buffer.from(to)]]
       const rows = await ask(
-        `select key, value, version from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`,
+        `select key, value, version, ttl(value) as seconds from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`,
         [bucket, Buffer.from(from), ...end, size],
       )
       let sizeBytes = 0
       for (const row of rows) {
         const { value, version } = storedOf(row)
         sizeBytes += row.key.length + (value?.length ?? 0)
-        if (value !== undefined) yield { key: new Uint8Array(row.key), value, version }
+        const expiry = options.withExpiry && row.seconds !== null && remainingTtl(row.seconds * 1_000)
+        if (value !== undefined) yield { key: new Uint8Array(row.key), value, version, ...expiry }
       }
       if (rows.length < size) return
       if (reverse) to = rows.at(-1)!.key

@@ -10,7 +10,12 @@ export interface Write {
   readonly key: Uint8Array
   /** The value to write, or null to delete the key. */
   readonly value: Buffer | null
+  readonly ttlMs?: number | undefined
 }
+
+/** Cassandra counts a TTL from the start of the current second, so one more keeps it from ending early. 0 means none. */
+const ttlSeconds = (ttlMs: number | undefined): number =>
+  ttlMs === undefined ? 0 : Math.ceil(ttlMs / 1_000) + 1
 
 const WRITER_BYTES = 8
 /**
@@ -26,10 +31,11 @@ const WRITERS_MAX = 64
 export async function writeConditionally(
   session: Session,
   call: Call,
-  { key, value }: Write,
+  { key, value, ttlMs }: Write,
   expected: readonly Version[],
 ): Promise<CommitResult> {
-  const text = `update ${session.settings.table} set value = ?, version = ?, writers = ? ${WHERE_KEY} if version = ?`
+  const { table } = session.settings
+  const primaryKey = primaryKeyOf(session, key)
   const writer = randomBytes(WRITER_BYTES)
   /**
    * Reads the row with a cheap QUORUM read, which needs no Paxos round but may miss the latest write. Falls back to a
@@ -52,14 +58,29 @@ export async function writeConditionally(
     const version = versionFromNumber(before + 1)
     const earlier: Buffer[] = row === undefined ? [] : [row.writers]
     const writers = Buffer.concat([writer, ...earlier]).subarray(0, WRITERS_MAX * WRITER_BYTES)
-    const values = [value, version, writers, ...primaryKeyOf(session, key), row === undefined ? null : before]
+    // Only the value gets the TTL, so that no version repeats. An expiry leaves the version as it is, so it needs a
+    // condition of its own.
+    const text = `begin batch
+      update ${table} using ttl ? set value = ? ${WHERE_KEY};
+      update ${table} set version = ?, writers = ? ${WHERE_KEY} if version = ? ${exists ? 'and value != null' : ''};
+      apply batch`
+    const values = [
+      ttlSeconds(ttlMs),
+      value,
+      ...primaryKey,
+      version,
+      writers,
+      ...primaryKey,
+      row === undefined ? null : before,
+    ]
     const [response] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
     if (response!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
-    // The update was not applied, because the row's version has changed. Either a competing call wrote it, or an
-    // earlier attempt of this call whose response was lost. Read the row again to find out which.
+    // The update was not applied, because the row has changed: its value expired, a competing call wrote it, or an
+    // earlier attempt of this call did and its response was lost. Read the row again to find out which.
     if (expected.length === 0) await backOff(call, attempt)
     row = await read(version)
+    if (exists && versionOf(row) === before) continue
     const since = versionOf(row) - version
     if (since < 0 || since >= WRITERS_MAX) {
       throw call.error(
@@ -87,7 +108,7 @@ let lastMicros = 0
 export async function writeLastWins(
   session: Session,
   call: Call,
-  { key, value }: Write,
+  { key, value, ttlMs }: Write,
   level: ConsistencyLevel,
 ): Promise<Version> {
   lastMicros = Math.max(lastMicros + 1, Date.now() * 1_000)
@@ -98,8 +119,8 @@ export async function writeLastWins(
     value === null
       ? { text: `delete from ${table} using timestamp ? ${WHERE_KEY}`, values: [version, ...place] }
       : {
-          text: `update ${table} using timestamp ? set value = ?, version = ? ${WHERE_KEY}`,
-          values: [version, value, version, ...place],
+          text: `update ${table} using timestamp ? and ttl ? set value = ?, version = ? ${WHERE_KEY}`,
+          values: [version, ttlSeconds(ttlMs), value, version, ...place],
         }
   await session.execute(call, { ...statement, level, writes: 'plainly' })
   return version

@@ -1,5 +1,4 @@
 import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
-import { FieldReader } from '../../foundation/field-reader.ts'
 import {
   INDEX_KEYSPACE,
   IndexKeys,
@@ -19,20 +18,15 @@ import { Call } from '../core/call.ts'
 import { Connections } from './connection/connections.ts'
 import { EtcdStore } from './etcd-store.ts'
 import { type EtcdRange, Keys } from './keys.ts'
+import { timeLeftMs } from './lease/time-left.ts'
 import { NestedStores } from './nested-stores.ts'
 import type { EtcdOptions } from './options.ts'
 import { Rpc } from './rpc.ts'
-import { decodeKeyValue, decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
-import { MessageWriter } from './wire/message-writer.ts'
+import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
 
 const PAGE_ROWS_MAX = 1_000
 const PAGE_BYTES = 4 << 20
 const NOTHING = new Uint8Array(0)
-
-interface LeasedPair extends KeyValue {
-  /** The id of the key's lease; 0 if it has none. */
-  readonly lease: bigint
-}
 
 /**
  * Reads all records of a store at one etcd revision, for copying them to another store.
@@ -65,7 +59,7 @@ export class EtcdSource implements RecordSource {
     /** The time left on each etcd lease, by id. It is 0 for a lease whose keys are to be left out of the copy. */
     const ttlsMs = new Map<bigint, number>()
     for await (const pairs of this.#pages(under(keys.lease('')), revision))
-      for (const { lease } of pairs) ttlsMs.set(lease, 0)
+      for (const { lease = 0n } of pairs) ttlsMs.set(lease, 0)
     let responses = 0
     for await (const pairs of this.#pages(under(keys.idempotencyRecord('')), revision))
       responses += pairs.length
@@ -118,10 +112,11 @@ export class EtcdSource implements RecordSource {
     for (const range of keys.withoutReserved(keys.toEtcdRange(NOTHING, undefined)!)) {
       for await (const pairs of this.#pages(range, revision)) {
         const rows: StoreRecord[] = []
-        for (const { key, value, modRevision, lease } of pairs) {
+        for (const { key, value, modRevision, lease = 0n } of pairs) {
           const nestedPrefix = nested.prefixOf(key)
           if (nestedPrefix !== undefined) this.#onNestedStore?.(nestedPrefix)
-          if (lease !== 0n && !ttlsMs.has(lease)) ttlsMs.set(lease, await this.#timeToLiveMs(lease))
+          if (lease !== 0n && !ttlsMs.has(lease))
+            ttlsMs.set(lease, await timeLeftMs(this.#rpc, this.#call(), lease))
           const ttlMs = ttlsMs.get(lease)
           if (ttlMs === 0 || isSyncedKey(keys.toUserKey(key))) continue
           rows.push({
@@ -137,14 +132,10 @@ export class EtcdSource implements RecordSource {
     }
   }
 
-  async *#pages({ from, end }: EtcdRange, revision: number): AsyncGenerator<LeasedPair[]> {
+  async *#pages({ from, end }: EtcdRange, revision: number): AsyncGenerator<readonly KeyValue[]> {
     for (let [key, limit] = [from, 16]; ; ) {
       const response = await this.#request('KV/Range', encodeRange({ key, rangeEnd: end, limit, revision }))
-      const pairs: LeasedPair[] = []
-      // Decode only these protobuf fields: `RangeResponse { kvs = 2 }` and `KeyValue { lease = 6 }`.
-      for (const reader = new FieldReader(response); reader.next(); )
-        if (reader.field === 2)
-          pairs.push({ ...decodeKeyValue(reader.bytes), lease: longIn(reader.bytes, 6) })
+      const { pairs } = decodeRange(response)
       yield pairs
       if (pairs.length < limit) return
       key = Buffer.concat([pairs.at(-1)!.key, Uint8Array.of(0)])
@@ -155,25 +146,13 @@ export class EtcdSource implements RecordSource {
     }
   }
 
-  /**
-   * Asks etcd for the time left on a lease, with the protobuf message `LeaseTimeToLiveRequest { ID = 1 }`. Field 3 of
-   * the response is the TTL in whole seconds, rounded down, or -1 once the lease has ended.
-   */
-  async #timeToLiveMs(lease: bigint): Promise<number> {
-    const request = new MessageWriter(0).long(1, lease).finish()
-    return (Number(longIn(await this.#request('Lease/LeaseTimeToLive', request), 3)) + 1) * 1_000
+  #call(): Call {
+    return new Call(this.#timeoutMs, 'no etcd member responded')
   }
 
   #request(method: string, message: Buffer): Promise<Uint8Array> {
-    const call = new Call(this.#timeoutMs, 'no etcd member responded')
-    return this.#rpc.request(call, `/etcdserverpb.${method}`, message)
+    return this.#rpc.request(this.#call(), `/etcdserverpb.${method}`, message)
   }
 }
 
 const under = (prefix: Uint8Array): EtcdRange => ({ from: prefix, end: prefixEnd(prefix)! })
-
-function longIn(message: Uint8Array, field: number): bigint {
-  for (const reader = new FieldReader(message); reader.next(); )
-    if (reader.field === field) return reader.long
-  return 0n
-}

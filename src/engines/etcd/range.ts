@@ -1,8 +1,11 @@
 import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { type RowExpiry, remainingTtl } from '../../ports/key-value/row-expiry.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Calls } from '../core/call.ts'
 import type { EtcdRange, Keys } from './keys.ts'
+import { hexOf } from './lease/lease-grants.ts'
+import { timeLeftMs } from './lease/time-left.ts'
 import { RequestRejected, type Rpc } from './rpc.ts'
 import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
 
@@ -32,6 +35,13 @@ export async function* readRange(
   const pageRows = options?.pageSize ?? PAGE_ROWS
   let rows = Math.min(pageRows, FIRST_PAGE_ROWS)
   let revision = 0
+  // An etcd lease stands for a TTL, unless it has the key of a Dure lease.
+  const expiryOf = async (lease: bigint): Promise<RowExpiry> => {
+    const from = keys.lease(hexOf(lease))
+    const { pairs } = await readPage(rpc, calls, { from, end: keyAfter(from) }, 1, revision, options)
+    if (pairs.length > 0) return { isLeased: true }
+    return remainingTtl(await calls.run(options, (call) => timeLeftMs(rpc, call, lease)))
+  }
   // An empty range needs no request, but must still throw if the signal is aborted or the store is closed. `calls.run`
   // makes those checks.
   if (parts.length === 0) await calls.run(options, async () => {})
@@ -41,7 +51,10 @@ export async function* readRange(
       const page: Page = await readPage(rpc, calls, rest, Math.min(rows, left), revision, options)
       revision = page.revision
       let bytes = 0
-      for (const { key, value, modRevision } of page.pairs) {
+      const expiries = new Map<bigint | undefined, RowExpiry>()
+      for (const { key, value, modRevision, lease } of page.pairs) {
+        if (options?.withExpiry && lease !== undefined && !expiries.has(lease))
+          expiries.set(lease, await expiryOf(lease))
         bytes += key.length + value.length
         // Stop if the signal aborted or the store closed since the last row. `calls.run` is used only to throw the
         // right error.
@@ -50,6 +63,7 @@ export async function* readRange(
           key: keys.toUserKey(key),
           value: new Uint8Array(value),
           version: versionFromNumber(modRevision),
+          ...expiries.get(lease),
         }
       }
       left -= page.pairs.length

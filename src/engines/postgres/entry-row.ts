@@ -1,5 +1,6 @@
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 
 /**
@@ -22,6 +23,14 @@ export const storedRow = ({ hexkey, hexvalue, version }: Readonly<Record<string,
   value: bytesOfHex(hexvalue as string),
   version: versionFromNumber(Number(version)),
 })
+
+/** The further columns for the range option `withExpiry`. */
+export const EXPIRY_COLUMNS = `(1000 * extract(epoch from due - clock_timestamp()))::text as ttl, lease::text as lease`
+
+export function rowWithExpiry(row: Readonly<Record<string, unknown>>): StoredRow {
+  if (row.lease !== null) return { ...storedRow(row), isLeased: true }
+  return row.ttl === null ? storedRow(row) : { ...storedRow(row), ...remainingTtl(Number(row.ttl)) }
+}
 
 export const hexOf = (key: Uint8Array): string =>
   Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex')

@@ -14,7 +14,7 @@ export interface Guarantees {
   readonly commit: 'partition' | 'key'
   /** Whether `watch` and `cursor` are supported, with changes delivered in order and without gaps or duplicates. */
   readonly watch: boolean
-  /** Whether `lease()` and the put options `lease` and `ttlMs` are supported. */
+  /** Whether `lease()` and the put options `lease` and `ttlMs` are supported. Cassandra has `ttlMs` alone. */
   readonly leases: boolean
   /** Whether a commit can join a SQL transaction in the database that holds the store (default false). */
   readonly sqlTransactions?: boolean

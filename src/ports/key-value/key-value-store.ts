@@ -279,6 +279,8 @@ export interface RangeOptions extends ReadOptions {
    * With 0 it needs only keys and versions.
    */
   readonly valueBytesMax?: number | undefined
+  /** Adds `ttlMs` and `isLeased` to the rows. A cluster refuses it with `unsupported` until every member supports it. */
+  readonly withExpiry?: boolean | undefined
 }
 
 export interface KeyRange {
@@ -313,6 +315,10 @@ export interface StoredRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly version: Version
+  /** With the range option `withExpiry`: the remaining TTL, at least 1, if the row has one. */
+  readonly ttlMs?: number | undefined
+  /** With the range option `withExpiry`: true if the row is attached to a lease. */
+  readonly isLeased?: boolean | undefined
 }
 
 /** One update to a counter or set: the method and its argument. */

@@ -32,6 +32,7 @@ export const rangeNames: Names<RangeOptions> = {
   pageSize: true,
   reverse: true,
   valueBytesMax: true,
+  withExpiry: true,
   ...readNames,
 }
 export const boundNames: Names<KeyRange> = { from: true, to: true }

@@ -287,9 +287,12 @@ export function validateRange(range: KeyRange, options: RangeOptions | undefined
   checkRead(options)
   checkPositive('limit', options.limit)
   checkPositive('pageSize', options.pageSize)
-  const { reverse, valueBytesMax } = options
+  const { reverse, valueBytesMax, withExpiry } = options
   if (valueBytesMax !== undefined && !(Number.isSafeInteger(valueBytesMax) && valueBytesMax >= 0)) {
     refuseArgument(`valueBytesMax is ${described(valueBytesMax)}`, 'use a whole number of bytes, 0 or more')
+  }
+  if (withExpiry !== undefined && typeof withExpiry !== 'boolean') {
+    refuseArgument(`withExpiry is ${described(withExpiry)}`, 'use true or false')
   }
   if (reverse !== undefined && typeof reverse !== 'boolean') {
     refuseArgument(`reverse is ${described(reverse)}`, 'use true or false')

@@ -1,3 +1,4 @@
+import { sleep } from '../../blocks/core/block-context.ts'
 import {
   type AnyKeyspaceSettings,
   type LeaderlessOptions,
@@ -49,6 +50,18 @@ const values: Access = {
   remove: ({ dure }, name, id) => dure.keyspace(name).delete(keyOf(id)),
   keyOf,
   shows: ([value], id) => value === (isDeleted(id) ? undefined : id),
+}
+
+const TTL_MS = 500
+
+/** Removes every other key by writing it again with a TTL. Neither that value nor the permanent one may come back. */
+const expiringValues: Access = {
+  ...values,
+  async remove(application, name, id) {
+    if (id % 2 === 0) return values.remove!(application, name, id)
+    await application.dure.keyspace(name).put(keyOf(id), id, { ttlMs: TTL_MS })
+    return sleep(application.runtime, 2 * TTL_MS)
+  },
 }
 
 const siblings: Access = {
@@ -125,8 +138,8 @@ const variants: Readonly<Record<Variant, readonly [KeyspaceKind, ...KeyspaceKind
   list: [created('list', { split: 'list', lists: { first: ['a'] } }, values)],
   directory: [created('directory', { split: 'directory' }, values)],
   newest: [
-    created('newest', { conflicts: 'newest' }, values),
-    created('write-one', { write: 1, read: 1 }, values),
+    created('newest', { conflicts: 'newest' }, expiringValues),
+    created('write-one', { write: 1, read: 1 }, expiringValues),
     created('quorum-single', { copies: 1 }, values),
   ],
   siblings: [created('siblings', { conflicts: 'siblings' }, siblings)],

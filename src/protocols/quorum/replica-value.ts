@@ -8,6 +8,8 @@ export interface ReplicaValue extends ReplicaValueHeader {
   readonly value: Uint8Array | undefined
   /** Set for a CRDT; `value` is then its state. */
   readonly type?: MergingType | undefined
+  /** The wall time at which a value with a TTL expires. */
+  readonly expiresAtMs?: number | undefined
 }
 
 /** Identifies one version of a key. */
@@ -21,6 +23,8 @@ export interface ReplicaValueHeader {
    * states with the same timestamp.
    */
   readonly sum?: number | undefined
+  /** Marks the tombstone that replaces an expired value. It keeps the value's timestamp and writer. */
+  readonly isExpired?: true | undefined
 }
 
 /**
@@ -33,8 +37,20 @@ export function isNewerValue(copy: ReplicaValueHeader, than: ReplicaValueHeader 
   return isLater(copy, than)
 }
 
-const isLater = (copy: ReplicaValueHeader, than: ReplicaValueHeader): boolean =>
-  copy.stamp === than.stamp ? copy.writer > than.writer : copy.stamp > than.stamp
+function isLater(copy: ReplicaValueHeader, than: ReplicaValueHeader): boolean {
+  if (copy.stamp !== than.stamp) return copy.stamp > than.stamp
+  if (copy.writer !== than.writer) return copy.writer > than.writer
+  return copy.isExpired === true && than.isExpired !== true
+}
+
+/**
+ * Returns the value, or its tombstone if it has expired by `nowMs`. The tombstone is ordered directly after the value,
+ * so it replaces that value and all older ones, but no later write.
+ */
+export function valueAt(copy: ReplicaValue | undefined, nowMs: number): ReplicaValue | undefined {
+  if (copy?.expiresAtMs === undefined || nowMs < copy.expiresAtMs) return copy
+  return { stamp: copy.stamp, writer: copy.writer, value: undefined, isExpired: true }
+}
 
 export const mergeableValue = (
   type: MergingType,
@@ -65,4 +81,8 @@ export function mergeReplicaValues(
 export const isSameWrite = (
   left: ReplicaValueHeader | undefined,
   right: ReplicaValueHeader | undefined,
-): boolean => left?.stamp === right?.stamp && left?.writer === right?.writer && left?.sum === right?.sum
+): boolean =>
+  left?.stamp === right?.stamp &&
+  left?.writer === right?.writer &&
+  left?.sum === right?.sum &&
+  left?.isExpired === right?.isExpired

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { readClusterFile } from '../../cluster/local/cluster-file.ts'
 import { requireOneStore } from '../../cluster/local/directory-use.ts'
 import { addressesOf } from '../../cluster/local/layout.ts'
-import type { DirectoryStore } from '../../cluster/node/backup/directory-store.ts'
 import { writeBackupOf } from '../../cluster/node/backup/file/backup-store.ts'
 import { readBackup } from '../../cluster/node/backup/file/read-backup.ts'
 import { headerOfRecords, rowsOfRecords } from '../../cluster/node/backup/portable-rows.ts'
@@ -53,8 +52,6 @@ export interface SourceOptions {
   readonly fromSchema?: string
   readonly fromPrefix?: string
   readonly allowNested?: boolean
-  /** Whether a PostgreSQL source also yields rows whose TTL has passed; see `openPostgresSource`. */
-  readonly includesExpired?: boolean
   readonly certificates?: string
   readonly timeoutMs: number
   readonly env: NodeJS.ProcessEnv
@@ -75,9 +72,7 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
     throw new DureError('invalid', '--certificates and --from https://… go together: use both, or neither')
   switch (address.kind) {
     case 'postgres':
-      return converted(
-        await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }, options.includesExpired),
-      )
+      return converted(await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }))
     case 'etcd': {
       const endpoints = address.hosts.map((host) => (address.isSecure ? `https://${host}` : host))
       const keyPrefix = fromPrefix ?? ''
@@ -159,12 +154,6 @@ async function directorySource(directory: string, options: SourceOptions): Promi
     const message = `another process is using ${directory}: stop it, and run the command again`
     throw new DureError('data-directory', message, { cause })
   })
-  const source = embeddedSource(store, options)
-  return { ...source, close: () => source.close().finally(() => store.close()) }
-}
-
-/** Uses an open embedded store as the source of a copy. Closing the source leaves the store open. */
-export function embeddedSource(store: DirectoryStore, options: SourceOptions): Source {
   const file = new TemporaryBackup(options.signal)
   return {
     isLocked: true,
@@ -172,7 +161,7 @@ export function embeddedSource(store: DirectoryStore, options: SourceOptions): S
       const { header } = await writeBackupOf(store, { ...options, path: file.path, force: true })
       return file.snapshot(header, [])
     },
-    close: async () => file.remove(),
+    close: () => store.close().finally(() => file.remove()),
   }
 }
 

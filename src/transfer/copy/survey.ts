@@ -1,6 +1,14 @@
 import { createHash } from 'node:crypto'
 import { belongsToLease, internalSpaceOf } from '../../cluster/node/backup/portable-rows.ts'
-import { rowAttachment, rowContent, rowVersion, space } from '../../cluster/node/state-machine/row.ts'
+import { QUORUM_REPLICAS_GROUP } from '../../cluster/node/group/startup/recover.ts'
+import { copyOf } from '../../cluster/node/replication/quorum/replica-codec.ts'
+import {
+  rowAttachment,
+  rowContent,
+  rowVersion,
+  space,
+  storedRow,
+} from '../../cluster/node/state-machine/row.ts'
 import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
 import type { Row } from '../../cluster/storage/table/table.ts'
 import { text } from '../../foundation/bytes.ts'
@@ -82,7 +90,7 @@ export class Survey {
     if (!isApplicationRow(row)) return
     this.rows++
     const keyspace = text(row.key.subarray(1, Math.max(1, row.key.indexOf(0))))
-    if (row.key[0] === space.user && rowAttachment(row.value) !== undefined) {
+    if (row.key[0] === space.user && expires(group, row)) {
       const version = rowVersion(row.value)
       if (version > (this.#newestExpiring.get(group)?.version ?? 0))
         this.#newestExpiring.set(group, { version, keyspace })
@@ -101,6 +109,13 @@ export class Survey {
     if (keyspace !== undefined && keyspaceOfRemoval(key.subarray(1)) === undefined)
       this.distributedKeyspaces.push(keyspace)
   }
+}
+
+/** Whether a user row has a TTL, or is the tombstone of a leaderless value that had one. */
+function expires(group: number, row: Row): boolean {
+  if (group !== QUORUM_REPLICAS_GROUP) return rowAttachment(row.value) !== undefined
+  const copy = copyOf(storedRow(row))
+  return copy?.expiresAtMs !== undefined || copy?.isExpired === true
 }
 
 /** Rejects a row that exceeds Dure's size limits. Other programs can write such rows to etcd. */

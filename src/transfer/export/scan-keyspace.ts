@@ -5,6 +5,7 @@ import type { Entry } from '../formats/entry-line.ts'
 export interface Scan extends ReadOptions {
   readonly keyspace: string
   readonly hasSiblings: boolean
+  readonly withExpiry: boolean
 }
 
 /** Limits of one batch of entries. */
@@ -14,16 +15,16 @@ const BATCH_BYTES_MAX = 1 << 20
 /** Yields all entries of a keyspace in key order, in batches. */
 export async function* scanKeyspace(
   store: KeyValueStore,
-  { keyspace, hasSiblings, read, ...options }: Scan,
+  { keyspace, hasSiblings, read, withExpiry, ...options }: Scan,
 ): AsyncGenerator<readonly Entry[]> {
   const from = keyspacePrefix(keyspace)
   const complete = async (rows: readonly Entry[]): Promise<Entry[]> => {
     const entries = hasSiblings ? await withSiblings(store, rows, { ...options, read }) : rows
-    return entries.map(({ key, value, siblings }) => ({ key: key.subarray(from.length), value, siblings }))
+    return entries.map((entry) => ({ ...entry, key: entry.key.subarray(from.length) }))
   }
   let rows: Entry[] = []
   let sizeBytes = 0
-  for await (const row of store.range({ from, to: keyspaceEnd(keyspace) }, options)) {
+  for await (const row of store.range({ from, to: keyspaceEnd(keyspace) }, { ...options, withExpiry })) {
     sizeBytes += row.value.length
     if (rows.push(row) < BATCH_ROWS_MAX && sizeBytes < BATCH_BYTES_MAX) continue
     yield await complete(rows)

@@ -2,11 +2,13 @@ import { isUtf8 } from 'node:buffer'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkDepthIfJson } from '../../foundation/json/json-depth.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import type { RowExpiry } from '../../ports/key-value/row-expiry.ts'
 import { showValue } from '../../terminal/value.ts'
 import { jsonMembers } from './json-members.ts'
 
 /** A key and its value. In a line of an export, the key does not include the keyspace. */
-export interface Entry {
+export interface Entry extends RowExpiry {
   readonly key: Uint8Array
   readonly value: Uint8Array
   /** The other concurrent values, if there are any. */
@@ -17,7 +19,7 @@ export interface Entry {
  * The fields that a line of an export may have. `version` is ignored; it is accepted so that the output of `dure list
  * --json` can be imported.
  */
-const FIELDS = new Set(['key', 'key_base64', 'encoding', 'value', 'siblings', 'version'])
+const FIELDS = new Set(['key', 'key_base64', 'encoding', 'value', 'siblings', 'ttl_ms', 'version'])
 
 /**
  * One line of an export, from which `parseEntryLine` restores the same bytes.
@@ -26,12 +28,14 @@ const FIELDS = new Set(['key', 'key_base64', 'encoding', 'value', 'siblings', 'v
  * entryLine({ key: utf8('a'), value: utf8('[1.10]') }) // '{"key":"a","encoding":"json","value":[1.10]}\n'
  * ```
  */
-export function entryLine({ key, value, siblings }: Entry): string {
+export function entryLine({ key, value, siblings, ttlMs }: Entry): string {
   const isText = isUtf8(key)
   const name = JSON.stringify(Buffer.from(key).toString(isText ? 'utf8' : 'base64'))
   const keyField = `"${isText ? 'key' : 'key_base64'}":${name}`
   const others = siblings?.map((sibling) => `{${valueFields(sibling, false)}}`)
-  return `{${keyField},${valueFields(value, true)}${others === undefined ? '' : `,"siblings":[${others}]`}}\n`
+  // Engines that count in seconds round up, which can exceed the limit.
+  const ttl = ttlMs === undefined ? '' : `,"ttl_ms":${Math.min(ttlMs, limits.ttlMsMax)}`
+  return `{${keyField},${valueFields(value, true)}${ttl}${others === undefined ? '' : `,"siblings":[${others}]`}}\n`
 }
 
 /**
@@ -83,11 +87,20 @@ export function parseEntryLine(record: Readonly<Record<string, unknown>>, json: 
   return {
     key: key === undefined ? decode('key_base64', 'base64', key_base64) : decode('key', 'text', key),
     value: bytes,
+    ttlMs: record.ttl_ms === undefined ? undefined : parseTtl(record.ttl_ms),
     siblings:
       siblings.length === 0
         ? undefined
         : siblings.map((other) => decode('siblings', other?.encoding, other?.value)),
   }
+}
+
+/** A key that was about to expire gets the shortest TTL that a put accepts. */
+function parseTtl(ttlMs: unknown): number {
+  if (typeof ttlMs === 'number' && Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= limits.ttlMsMax)
+    return Math.max(ttlMs, limits.ttlMsMin)
+  const advice = `use a whole number of milliseconds from 1 to ${limits.ttlMsMax}`
+  throw new DureError('invalid', `"ttl_ms" is ${JSON.stringify(ttlMs)}: ${advice}`)
 }
 
 function decode(field: string, encoding: unknown, text: unknown): Uint8Array {

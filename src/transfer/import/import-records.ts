@@ -24,7 +24,10 @@ export interface ImportOptions {
   readonly concurrency: number
   /** How to write to the target keyspace. The default is for keyspaces that have a leader. */
   readonly target?: ImportTarget
+  /** The TTL of every key, in place of those in an export. */
   readonly ttlMs?: number | undefined
+  /** Ignores the TTLs in an export. */
+  readonly dropTtls?: boolean | undefined
   /** Keeps only the first of a key's concurrent values. */
   readonly dropSiblings?: boolean | undefined
   /** How long to keep retrying while no write succeeds. */
@@ -88,12 +91,14 @@ export async function importRecords(
 }
 
 function toWrite(record: FileRecord, target: ImportTarget, options: ImportOptions): Omit<Write, 'records'> {
-  const { key: template, keyspace, ttlMs } = options
+  const { key: template, keyspace } = options
   try {
     const entry =
       template === undefined ? exportedEntry(record, keyspace) : keyedEntry(record, template, options)
     const { key, value } = entry
     const siblings = options.dropSiblings ? undefined : entry.siblings
+    const exportedTtlMs = options.dropTtls ? undefined : entry.ttlMs
+    const ttlMs = options.ttlMs ?? exportedTtlMs
     if (key.length > limits.keyBytesMax)
       throw new DureError(
         'invalid',
@@ -104,7 +109,7 @@ function toWrite(record: FileRecord, target: ImportTarget, options: ImportOption
         'invalid',
         `it has ${value.length} bytes, at most ${limits.valueBytesMax} are accepted`,
       )
-    target.check({ key, value, siblings })
+    target.check({ key, value, siblings, ttlMs: exportedTtlMs })
     const operation = { kind: 'put', key, value, ...(ttlMs !== undefined && { ttlMs }) } as const
     // Decode the key as Latin-1, so that different keys give different strings even if they are not valid UTF-8.
     return { key: Buffer.from(key).toString('latin1'), operation, siblings }

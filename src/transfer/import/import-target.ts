@@ -58,9 +58,17 @@ function refuseSiblings({ siblings }: Entry): void {
   )
 }
 
+function refuseTtl({ ttlMs }: Entry): void {
+  if (ttlMs === undefined) return
+  throw new DureError(
+    'invalid',
+    'the key has a TTL, but siblings, counters and sets cannot expire: import into another keyspace, or make the keys permanent with --drop-ttls',
+  )
+}
+
 const siblingsTarget = (store: KeyValueStore): ImportTarget => ({
   commitsOneKey: true,
-  check: () => {},
+  check: refuseTtl,
   write: async (batch, options) => {
     const { operation, siblings } = batch[0]!
     if (siblings === undefined) return plainTarget(store).write(batch, options)
@@ -79,6 +87,7 @@ function crdtTarget(store: KeyValueStore, type: ValueType, replicas: number): Im
     commitsOneKey: true,
     check: (entry) => {
       refuseSiblings(entry)
+      refuseTtl(entry)
       const shown = showValue(entry.value)
       const value: unknown = shown.encoding === 'json' ? JSON.parse(shown.text) : undefined
       if (type === 'counter' ? Number.isSafeInteger(value) : isSet(value)) return

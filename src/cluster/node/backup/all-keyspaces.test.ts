@@ -291,3 +291,17 @@ test('a partition without a majority is named, and restored empty when that is a
   await site.run(visits.put('b', 2))
   expect((await site.run(collect(visits.list()))).map(({ key }) => key)).toEqual(['b', 'z'])
 })
+
+test('a restored leaderless value still expires, and its space is reclaimed', async () => {
+  const [old, restored] = [new Site(3), new Site(3, 10)]
+  const dure = await old.start()
+  await old.run(dure.createKeyspace('carts', kinds.carts))
+  await old.run(dure.keyspace('carts').put('a', 'x'.repeat(100), { ttlMs: 10_000 }))
+  const carts = (await restored.restore(await old.read(await old.open(1)))).keyspace('carts')
+  expect((await restored.run(carts.get('a'))).exists).toBe(true)
+  const isReclaimed = (): boolean =>
+    restored.cluster.nodes.every(({ node }) => node!.leaderlessStatistics.keyspaces[0]!.bytes < 100)
+  await restored.world.runAwaiting(isReclaimed, { withinMs: 30_000 })
+  expect(isReclaimed()).toBe(true)
+  expect((await restored.run(carts.get('a'))).exists).toBe(false)
+})

@@ -119,6 +119,7 @@ export class Group {
       transferLeadership: (to) => this.transferLeadership(to),
     })
     this.#server = new RequestServer(dependencies, {
+      logTimeMs: () => (this.raft.role === 'leader' ? this.#time.nowMs() : this.stateMachine.logTimeMs),
       proposals: this.#proposals,
       reads: this.#reads,
       snapshotReads: this.#snapshotReads,

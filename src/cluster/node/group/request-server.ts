@@ -25,6 +25,7 @@ interface GroupParts {
   readonly snapshotReads: SnapshotReads
   readonly memberRequests: MemberRequests
   readonly housekeeping: Housekeeping
+  readonly logTimeMs: () => number
   readonly lastVisibleIndex: () => LogIndex
 }
 
@@ -42,7 +43,7 @@ export class RequestServer {
     this.#group = group
     this.#admission = new Admission(dependencies, group.proposals, group.snapshotReads)
     this.#ranges = new RangeSnapshots(runtime)
-    this.#tableReads = new TableReads(table, stateMachine, this.#ranges, open)
+    this.#tableReads = new TableReads(table, stateMachine, this.#ranges, open, group.logTimeMs)
   }
 
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {

@@ -149,6 +149,7 @@ const anyRequest: fc.Arbitrary<Request> = fc.oneof(
       reverse: constant(true),
       valueBytesMax: anyNumber,
       isLastPage: constant(true),
+      withExpiry: constant(true),
     },
     { requiredKeys: ['kind', 'from', 'to', 'limit', 'consistency', 'snapshot'] },
   ),

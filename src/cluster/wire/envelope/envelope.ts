@@ -123,6 +123,8 @@ export type Request =
       readonly valueBytesMax?: number
       /** The client needs no row beyond `limit`, so the node holds no snapshot after a full page. From protocol version 10 on. */
       readonly isLastPage?: true
+      /** Each value of the response begins with its expiry; see `prependExpiry`. From protocol version 12 on. */
+      readonly withExpiry?: true
     }
   /**
    * Reads several keys. The `rows` response has the keys that exist, in request order. If not all keys were read, its

@@ -40,7 +40,8 @@ const REVERSE = 4
 const OWN = 8
 const TRUNCATES = 16
 const LAST_PAGE = 32
-const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE
+const WITH_EXPIRY = 64
+const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE | WITH_EXPIRY
 /** Each item's array index is its code on the wire, so the order must never change. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
 const REPLICA_ACTIONS = [
@@ -95,7 +96,8 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
           (request.to === undefined ? 0 : HAS_END) |
           (request.reverse ? REVERSE : 0) |
           (request.valueBytesMax === undefined ? 0 : TRUNCATES) |
-          (request.isLastPage ? LAST_PAGE : 0),
+          (request.isLastPage ? LAST_PAGE : 0) |
+          (request.withExpiry ? WITH_EXPIRY : 0),
       )
       writer.bytes(request.from)
       if (request.to !== undefined) writer.bytes(request.to)
@@ -238,6 +240,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
         ...((flags & REVERSE) !== 0 && { reverse: true }),
         ...((flags & TRUNCATES) !== 0 && { valueBytesMax: reader.varint() }),
         ...((flags & LAST_PAGE) !== 0 && { isLastPage: true }),
+        ...((flags & WITH_EXPIRY) !== 0 && { withExpiry: true }),
       }
     }
     case REQUEST_GET_MANY: {

@@ -17,7 +17,7 @@ export interface Grant {
  */
 const randomId = (): number => randomBytes(6).readUIntBE(0, 6) || 1
 
-export const hexOf = (id: number): string => id.toString(16).padStart(12, '0')
+export const hexOf = (id: number | bigint): string => id.toString(16).padStart(12, '0')
 
 /** Asks etcd for a new lease. The TTL is rounded up to whole seconds, which is etcd's unit. */
 export async function grantLease(

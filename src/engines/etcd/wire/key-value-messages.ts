@@ -11,6 +11,8 @@ export interface KeyValue {
   readonly value: Uint8Array
   readonly createRevision: number
   readonly modRevision: number
+  /** The id of the key's etcd lease, if it has one. */
+  readonly lease?: bigint | undefined
 }
 
 export interface RangeRequest {
@@ -193,13 +195,15 @@ export function decodeKeyValue(message: Uint8Array): KeyValue {
   let value: Uint8Array = empty
   let createRevision = 0
   let modRevision = 0
+  let lease: bigint | undefined
   while (reader.next()) {
     if (reader.field === 1) key = reader.bytes
     else if (reader.field === 2) createRevision = reader.number
     else if (reader.field === 3) modRevision = reader.number
     else if (reader.field === 5) value = reader.bytes
+    else if (reader.field === 6) lease = reader.long
   }
-  return { key, value, createRevision, modRevision }
+  return { key, value, createRevision, modRevision, lease }
 }
 
 /** Decodes the protobuf message `TxnResponse { header = 1, succeeded = 2, responses = 3 }`. */

@@ -10,13 +10,9 @@ import { UNFINISHED_FORMAT, unfinishedCopy } from './unfinished-copy.ts'
 
 /**
  * Opens a schema of any revision as the source of a copy, and reads it in one repeatable-read transaction. Before
- * reading, it applies the pending writes in the table `staged`; it changes nothing else. With `includesExpired`, it
- * also yields rows that have expired but are not removed yet, and so are still visible to reads.
+ * reading, it applies the pending writes in the table `staged`; it changes nothing else.
  */
-export async function openPostgresSource(
-  address: SchemaAddress,
-  includesExpired = false,
-): Promise<RecordSource> {
+export async function openPostgresSource(address: SchemaAddress): Promise<RecordSource> {
   const session = await CopySession.open(address)
   let isInTransaction = false
   return {
@@ -29,7 +25,7 @@ export async function openPostgresSource(
         await session.query(`select ${session.schema}.commit(gen_random_uuid(), 1, '[]')`)
       await session.query('begin isolation level repeatable read read only')
       isInTransaction = true
-      return snapshotOf(session, includesExpired)
+      return snapshotOf(session)
     },
     close: () => session.close(),
   }
@@ -48,7 +44,7 @@ async function requireStore(session: CopySession): Promise<void> {
     )
 }
 
-async function snapshotOf(session: CopySession, includesExpired: boolean): Promise<RecordSnapshot> {
+async function snapshotOf(session: CopySession): Promise<RecordSnapshot> {
   const { schema } = session
   const failures = await session.count('staged_failure')
   return {
@@ -62,7 +58,7 @@ async function snapshotOf(session: CopySession, includesExpired: boolean): Promi
       ...idempotencyRecordsLeft(await session.count('answer', 'committed and due > now()')),
       ...(failures > 0 ? [`${failures} writes that could not be applied, in ${schema}.staged_failure`] : []),
     ],
-    records: () => session.records(includesExpired ? 'true' : '(due is null or due > now())'),
+    records: () => session.records('(due is null or due > now())'),
   }
 }
 

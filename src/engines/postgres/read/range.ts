@@ -4,7 +4,7 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
 import type { Call, Calls } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
-import { entryColumns, hexOf, storedRow } from '../entry-row.ts'
+import { EXPIRY_COLUMNS, entryColumns, hexOf, rowWithExpiry, storedRow } from '../entry-row.ts'
 import type { Expiry } from '../expiry.ts'
 import type { Writes } from '../write/writes.ts'
 import { readFirstPage } from './first-page.ts'
@@ -32,13 +32,13 @@ export async function* readRange(
   { from, to }: KeyRange,
   options: RangeOptions = {},
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { limit, reverse = false, pageSize = PAGE } = options
+  const { limit, reverse = false, pageSize = PAGE, withExpiry } = options
   const { tx } = options as SqlCallOptions
   const valueBytesMax = Math.min(options.valueBytesMax ?? limits.valueBytesMax, limits.valueBytesMax)
   const isShort = limit !== undefined && limit <= pageSize
   const readFirst = <Rows>(read: (call: Call) => Promise<Rows>): Promise<Rows> =>
     calls.run(options, (call) => expiry.beforeRead(call).then(() => read(call)))
-  if (isShort && limit <= SHORT_RANGE_ROWS_MAX && tx === undefined) {
+  if (isShort && limit <= SHORT_RANGE_ROWS_MAX && tx === undefined && !withExpiry) {
     const range = { from, to, limit, reverse, valueBytesMax, isStrong: options.consistency !== 'eventual' }
     for (const row of await readFirst((call) => shortRanges.read(call, range))) {
       checkOpen(calls, options)
@@ -47,9 +47,9 @@ export async function* readRange(
     return
   }
   const order = reverse ? 'desc' : 'asc'
-  const select = (
-    isThisStore: string,
-  ): string => `select ${entryColumns(valueBytesMax)} from ${connections.schema}.entry
+  const columns = entryColumns(valueBytesMax) + (withExpiry ? `, ${EXPIRY_COLUMNS}` : '')
+  const decode = withExpiry ? rowWithExpiry : storedRow
+  const select = (isThisStore: string): string => `select ${columns} from ${connections.schema}.entry
     where key >= $1::text::bytea and ($2::text is null or key < $2::text::bytea) and ${isThisStore} order by key ${order}`
   const text = select(`${connections.schema}.leads()`)
   // The bounds are text, because the application's driver may not know how to send bytes.
@@ -73,7 +73,7 @@ export async function* readRange(
   if (isShort || rows.length <= pageSize) {
     for (const row of rows) {
       checkOpen(calls, options)
-      yield storedRow(row)
+      yield decode(row)
     }
     return
   }
@@ -89,7 +89,7 @@ export async function* readRange(
       const page = await ask(`fetch ${Math.min(left, pageSize)} from rows`)
       for (const row of page) {
         checkOpen(calls, options)
-        yield storedRow(row)
+        yield decode(row)
       }
       if (page.length < pageSize) return
       left -= page.length

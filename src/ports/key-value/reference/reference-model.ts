@@ -19,6 +19,7 @@ import type {
 import type { FencingToken } from '../lease.ts'
 import { limits } from '../limits.ts'
 import { numberedKey } from '../numbered-key.ts'
+import { remainingTtl } from '../row-expiry.ts'
 import { refuseCursor } from '../validation.ts'
 import { absent, type Version, versionFromNumber } from '../version.ts'
 import type { Change } from '../watch.ts'
@@ -124,10 +125,10 @@ export class ReferenceModel {
    */
   rows(
     range: KeyRange,
-    { limit, reverse }: Pick<RangeOptions, 'limit' | 'reverse'> = {},
+    { limit, reverse, withExpiry }: Pick<RangeOptions, 'limit' | 'reverse' | 'withExpiry'> = {},
   ): Iterable<StoredRow> {
     this.#expireDue()
-    return this.#copies(this.#inside(range, reverse), limit)
+    return this.#copies(this.#inside(range, reverse), limit, withExpiry)
   }
 
   commit(transaction: Transaction): CommitResult {
@@ -418,12 +419,14 @@ export class ReferenceModel {
     )
   }
 
-  *#copies(rows: Iterable<Row>, limit: number | undefined): Generator<StoredRow> {
+  *#copies(rows: Iterable<Row>, limit: number | undefined, withExpiry = false): Generator<StoredRow> {
     let count = 0
-    for (const { key, value, version } of rows) {
+    for (const { key, value, version, dueMs, lease } of rows) {
       if (count++ === limit) return
       this.examined++
-      yield { key: key.slice(), value: value.slice(), version }
+      const row = { key: key.slice(), value: value.slice(), version }
+      if (withExpiry && dueMs !== undefined) yield { ...row, ...remainingTtl(dueMs - this.clock.nowMs()) }
+      else yield withExpiry && lease !== undefined ? { ...row, isLeased: true } : row
     }
   }
 }

@@ -1,9 +1,18 @@
 import { concatBytes } from '../../../../foundation/bytes.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { type RowExpiry, remainingTtl } from '../../../../ports/key-value/row-expiry.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
-import { rowContent, rowVersion, storedRow, userRowKey, userSpaceEnd } from '../../state-machine/row.ts'
+import { prependExpiry } from '../../../wire/envelope/rows-codec.ts'
+import {
+  rowAttachment,
+  rowContent,
+  rowVersion,
+  storedRow,
+  userRowKey,
+  userSpaceEnd,
+} from '../../state-machine/row.ts'
 import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 
 /** The maximum bytes of rows in a page, even if the requested row limit has not been reached. */
@@ -26,7 +35,12 @@ interface ReadPage {
  * Reads one page of a range or multi-key read. The first page reads the current state, and takes a snapshot of it if
  * more pages follow. Later pages read the snapshot that the request names.
  */
-export function servePage(table: Table, held: RangeSnapshots, request: PagedRequest): Response {
+export function servePage(
+  table: Table,
+  held: RangeSnapshots,
+  request: PagedRequest,
+  logTimeMs: () => number,
+): Response {
   const isFirst = request.snapshot === 0
   const snapshot = isFirst ? undefined : held.find(request.snapshot)
   if (!isFirst && snapshot === undefined) {
@@ -36,7 +50,7 @@ export function servePage(table: Table, held: RangeSnapshots, request: PagedRequ
   }
   const source = snapshot ?? table
   const { rows, next } =
-    request.kind === 'range' ? readRange(source, request) : readKeys(source, request.keys)
+    request.kind === 'range' ? readRange(source, request, logTimeMs) : readKeys(source, request.keys)
   if (next === undefined) {
     if (!isFirst) held.release(request.snapshot)
     return { status: 'rows', rows, next, snapshot: 0 }
@@ -72,7 +86,8 @@ function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | und
 
 function readRange(
   source: Table | FrozenTable,
-  { from, to, limit, reverse, valueBytesMax, isLastPage }: Extract<Request, { kind: 'range' }>,
+  { from, to, limit, reverse, valueBytesMax, isLastPage, withExpiry }: Extract<Request, { kind: 'range' }>,
+  logTimeMs: () => number,
 ): ReadPage {
   const rows: StoredRow[] = []
   let sizeBytes = 0
@@ -83,11 +98,18 @@ function readRange(
     if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX || readBytes >= PAGE_READ_BYTES_MAX) {
       return { rows, next: reverse ? rows.at(-1)!.key : stored.key }
     }
-    const value = valueBytesMax === undefined ? stored.value : stored.value.subarray(0, valueBytesMax)
+    const content = valueBytesMax === undefined ? stored.value : stored.value.subarray(0, valueBytesMax)
+    const value = withExpiry ? prependExpiry(content, expiryOf(row.value, logTimeMs)) : content
     rows.push(value === stored.value ? stored : { ...stored, value })
     if (isLastPage && rows.length >= limit) break
     sizeBytes += stored.key.length + value.length
     readBytes += stored.value.length
   }
   return { rows, next: undefined }
+}
+
+function expiryOf(row: Uint8Array, logTimeMs: () => number): RowExpiry {
+  const attachment = rowAttachment(row)
+  if (attachment === undefined) return {}
+  return attachment.kind === 'lease' ? { isLeased: true } : remainingTtl(attachment.expiresAtMs - logTimeMs())
 }

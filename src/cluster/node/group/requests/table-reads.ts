@@ -17,12 +17,20 @@ export class TableReads {
   readonly #stateMachine: StateMachine
   readonly #ranges: RangeSnapshots
   readonly #open: OpenRequests
+  readonly #logTimeMs: () => number
 
-  constructor(table: Table, stateMachine: StateMachine, ranges: RangeSnapshots, open: OpenRequests) {
+  constructor(
+    table: Table,
+    stateMachine: StateMachine,
+    ranges: RangeSnapshots,
+    open: OpenRequests,
+    logTimeMs: () => number,
+  ) {
     this.#table = table
     this.#stateMachine = stateMachine
     this.#ranges = ranges
     this.#open = open
+    this.#logTimeMs = logTimeMs
   }
 
   /**
@@ -96,7 +104,7 @@ export class TableReads {
       // while it did.
       const isFirst = request.snapshot === 0
       if (isFirst) this.#requireOwn(request)
-      const page = servePage(this.#table, this.#ranges, request)
+      const page = servePage(this.#table, this.#ranges, request, this.#logTimeMs)
       return isFirst && page.status === 'rows' ? this.#withIntents(request, page) : page
     })
   }

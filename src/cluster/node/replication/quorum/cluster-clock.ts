@@ -6,6 +6,8 @@ import { replicaRequest } from './replica-request.ts'
 
 /** How long a measurement of the other nodes' clocks stays valid. Machine clocks drift little within this time. */
 const COMPARED_MS_MAX = 30_000
+/** The same, until a measurement has been conclusive. */
+const UNAGREED_MS_MAX = 1_000
 /** A received timestamp that is further in the future than this does not advance this node's hybrid logical clock. */
 const AHEAD_MS_MAX = 500
 
@@ -28,6 +30,7 @@ export class ClusterClock {
   /** The median of all nodes' wall clocks minus this node's monotonic clock; undefined until it is first measured. */
   #aheadOfMonotonicMs: number | undefined
   #comparedAtMs = Number.NEGATIVE_INFINITY
+  #isAgreed = false
   #waiting: (() => void)[] = []
   /**
    * Recently issued timestamps that are ahead of this node's clock. They are remembered to avoid issuing one twice,
@@ -40,9 +43,20 @@ export class ClusterClock {
     this.#hybrid = new HybridClock(() => this.#nowMs())
   }
 
+  /** Whether a measurement has been conclusive since this node started. */
+  get isAgreed(): boolean {
+    return this.#isAgreed
+  }
+
+  /** Whether this node has a recent measurement of the other nodes' clocks. */
+  get isCompared(): boolean {
+    const ageMs = this.#dependencies.clock.monotonicMs() - this.#comparedAtMs
+    return ageMs < (this.#isAgreed ? COMPARED_MS_MAX : UNAGREED_MS_MAX)
+  }
+
   /** Calls `go` once this node has a recent measurement of the other nodes' clocks, which is usually at once. */
   whenCompared(go: () => void): void {
-    if (this.#dependencies.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
+    if (this.isCompared) return go()
     this.#waiting.push(go)
     if (this.#waiting.length === 1) this.#compare()
   }
@@ -110,6 +124,7 @@ export class ClusterClock {
       for (const go of waiting) go()
     })
     const done = (): void => {
+      this.#isAgreed ||= isConclusive(found, others.length + 1)
       // A median needs three samples to outvote one wrong clock, so fill in for unreachable nodes with the previous
       // median.
       const last = this.#aheadOfMonotonicMs
@@ -127,4 +142,10 @@ export class ClusterClock {
       })
     }
   }
+}
+
+/** Whether the clocks are a majority. Two that disagree need a third, if there is one, to show which is wrong. */
+function isConclusive(clocksMs: readonly number[], voters: number): boolean {
+  if (2 * clocksMs.length <= voters) return false
+  return clocksMs.length >= Math.min(3, voters) || Math.abs(clocksMs[0]! - clocksMs[1]!) <= AHEAD_MS_MAX
 }

@@ -5,7 +5,7 @@ import { type KeyspaceSettings, usesSloppyQuorum } from '../../../../ports/clust
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
 import { slotOf } from '../../../../protocols/placement/placement.ts'
 import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.ts'
-import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
+import { type ReplicaValue, valueAt } from '../../../../protocols/quorum/replica-value.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { readLogTime } from '../../../wire/command/log-time.ts'
@@ -65,8 +65,12 @@ export class Coordinator {
     open: OpenRequest,
   ): void {
     const { after = 0, read = 0 } = requirements ?? {}
-    const respond = (end: RoundEnd, what: string): void =>
-      this.#finish(open, end.type === 'failed' ? tooFew(end, what) : found(key, settings, end.copy))
+    const { clock } = this.#dependencies
+    const respond = (end: RoundEnd, what: string): void => {
+      if (end.type === 'failed') return this.#finish(open, tooFew(end, what))
+      if (end.copy?.expiresAtMs === undefined) return this.#finish(open, found(key, settings, end.copy))
+      clock.whenCompared(() => this.#finish(open, found(key, settings, valueAt(end.copy, clock.wallMs))))
+    }
     this.#read(key, settings, { anyCopy: consistency === 'eventual', read }, (end) => {
       if (end.type === 'failed' || after === 0) return respond(end, 'read')
       if (settings.conflicts === 'newest' && (end.copy?.stamp ?? 0) >= after) return respond(end, 'read')
@@ -79,7 +83,7 @@ export class Coordinator {
     { keys, consistency, requirements }: GetEachRequest,
     settings: KeyspaceSettings,
   ): LocalReader | undefined {
-    const { self, preferenceLists, replicaTable } = this.#dependencies
+    const { self, preferenceLists, replicaTable, clock } = this.#dependencies
     const needsOne = consistency === 'eventual' || (consistency === 'own' && settings.read === 1)
     if (!needsOne || requirements !== undefined) return undefined
     const { record, placed } = preferenceLists
@@ -91,11 +95,16 @@ export class Coordinator {
       const name = textAfter(prefix, key)
       // The ring may change while the request waits for its other keys.
       if (name === undefined || preferenceLists.record !== record || !isOwned(slotOf(name))) return undefined
-      return found(key, settings, replicaTable.get(key))
+      const copy = replicaTable.get(key)
+      if (copy?.expiresAtMs === undefined) return found(key, settings, copy)
+      return clock.isCompared ? found(key, settings, valueAt(copy, clock.wallMs)) : undefined
     }
   }
 
-  write({ key, value, settings, acknowledge, requirements }: LeaderlessWrite, asked: Coordinated): void {
+  write(
+    { key, value, ttlMs, settings, acknowledge, requirements }: LeaderlessWrite,
+    asked: Coordinated,
+  ): void {
     const { after = 0, replaces } = requirements ?? {}
     asked.open.outcomeOnTimeout = 'unknown'
     const type = mergingTypeOf(settings)
@@ -117,9 +126,12 @@ export class Coordinator {
       this.#finish(asked.open, errorResponse('timeout', message, { retryable: true, outcome: 'unknown' }))
       return undefined
     }
+    const exists = (copy: ReplicaValue | undefined): boolean =>
+      valueAt(copy, clock.wallMs)?.value !== undefined
     const put = (existed: boolean, newerThan = after): void => {
       if (this.#isExpired(asked)) return this.#reportTime(asked)
-      const copy: ReplicaValue = { stamp: clock.stamp(newerThan), writer: self, value }
+      const expiresAtMs = ttlMs === undefined ? undefined : Math.ceil(clock.wallMs + ttlMs)
+      const copy: ReplicaValue = { stamp: clock.stamp(newerThan), writer: self, value, expiresAtMs }
       const plan = plans.write(key, settings, acknowledge)
       rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
     }
@@ -129,11 +141,11 @@ export class Coordinator {
       if (!clock.isPlausible(after)) {
         return this.#readAfter(key, settings, after, (end) => {
           if (end.type === 'failed') this.#finish(asked.open, tooFew(end, 'write in this session'))
-          else put(end.copy?.value !== undefined, end.copy?.stamp ?? 0)
+          else put(exists(end.copy), end.copy?.stamp ?? 0)
         })
       }
       if (value !== undefined) return put(false)
-      this.#read(key, settings, {}, (end) => put(end.type === 'done' && end.copy?.value !== undefined))
+      this.#read(key, settings, {}, (end) => put(end.type === 'done' && exists(end.copy)))
     })
   }
 

@@ -32,6 +32,7 @@ import { AntiEntropy } from './anti-entropy.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Coordinator, type LocalReader } from './coordinator.ts'
 import { CrdtUpdater } from './crdt-updater.ts'
+import { ExpirySweeper } from './expiry-sweeper.ts'
 import { Gossip, type MemberLiveness } from './gossip.ts'
 import { Inspection } from './inspection.ts'
 import { estimateHealth, type LeaderlessHealth } from './keyspace-rings.ts'
@@ -102,6 +103,7 @@ export class Leaderless {
   readonly #moves: RingTransition
   readonly #gossip: Gossip
   readonly #tombstoneCollector: TombstoneCollector
+  readonly #expirySweeper: ExpirySweeper
   readonly #changes: CrdtUpdater
 
   constructor(dependencies: LeaderlessDependencies, recovered: RecoveredQuorumReplicas) {
@@ -110,7 +112,8 @@ export class Leaderless {
     const { raft } = dependencies.system
     const members = (): readonly NodeId[] => raft.membership.voters
     const allMembers = (): readonly NodeId[] => membersOf(raft.membership)
-    this.#replicaTable = new ReplicaTable(dependencies, recovered)
+    const onExpiring = (): void => this.#expirySweeper.schedule()
+    this.#replicaTable = new ReplicaTable({ ...dependencies, onExpiring }, recovered)
     this.#peers = new Peers(dependencies, () => this.#repairs.soon())
     this.#preferenceLists = new PreferenceLists({ runtime, keyspaces, raft })
     this.#clock = new ClusterClock({ clock: runtime.clock, self, members, peers: this.#peers })
@@ -135,7 +138,8 @@ export class Leaderless {
       rounds,
       changes,
     })
-    this.#rangeScanner = new RangeScanner({ self, replicaTable, peers, preferenceLists })
+    this.#rangeScanner = new RangeScanner({ self, replicaTable, peers, preferenceLists, clock })
+    this.#expirySweeper = new ExpirySweeper({ runtime, replicaTable, clock })
     const antiEntropy = new AntiEntropy({ ...dependencies, replicaTable, peers, preferenceLists })
     this.#antiEntropy = antiEntropy
     const intervalMs = storage.compareIntervalMs
@@ -333,6 +337,7 @@ export class Leaderless {
     this.#gossip.close()
     this.#preferenceLists.close()
     this.#tombstoneCollector.close()
+    this.#expirySweeper.close()
   }
 
   /**

@@ -2,10 +2,13 @@ import { compareBytes } from '../../../../foundation/bytes.ts'
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { KeyspaceSettings } from '../../../../ports/cluster/keyspace-settings.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { remainingTtl } from '../../../../ports/key-value/row-expiry.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
-import { mergeReplicaValues, type ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
+import { mergeReplicaValues, type ReplicaValue, valueAt } from '../../../../protocols/quorum/replica-value.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
+import { prependExpiry } from '../../../wire/envelope/rows-codec.ts'
+import type { ClusterClock } from './cluster-clock.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 import { absentReplicaRow, copyOf } from './replica-codec.ts'
@@ -18,6 +21,7 @@ interface RangeScannerDependencies {
   readonly self: NodeId
   readonly replicaTable: ReplicaTable
   readonly peers: Peers
+  readonly clock: ClusterClock
   readonly preferenceLists: PreferenceLists
 }
 
@@ -37,7 +41,7 @@ export class RangeScanner {
   }
 
   run(request: RangeRequest, settings: KeyspaceSettings, reply: (response: Response) => void): void {
-    const { self, replicaTable, peers, preferenceLists } = this.#dependencies
+    const { self, replicaTable, peers, preferenceLists, clock } = this.#dependencies
     const { from, to, reverse: isReverse = false, limit } = request
     // One extra row shows whether there is a next page.
     const page = { from, to, isReverse, limit: limit + 1 }
@@ -52,7 +56,9 @@ export class RangeScanner {
       const responded = (node: NodeId): boolean => members.includes(node) && !away.includes(node)
       if (request.consistency !== 'eventual' && away.length > 0 && !rings.covers(responded, settings.read))
         return reply(incomplete(away))
-      reply({ status: 'rows', ...mergePages(pages, isReverse, limit), snapshot: 0 })
+      clock.whenCompared(() =>
+        reply({ status: 'rows', ...mergePages(pages, request, clock.wallMs), snapshot: 0 }),
+      )
     }
     for (const node of members) {
       if (node === self) {
@@ -82,8 +88,8 @@ const incomplete = (away: readonly NodeId[]): Response =>
  */
 function mergePages(
   pages: readonly ReplicaPage[],
-  isReverse: boolean,
-  limit: number,
+  { reverse: isReverse, limit, withExpiry }: RangeRequest,
+  nowMs: number,
 ): { readonly rows: StoredRow[]; readonly next: Uint8Array | undefined } {
   const direction = isReverse ? -1 : 1
   const inOrder = (left: Uint8Array, right: Uint8Array): number => direction * compareBytes(left, right)
@@ -104,12 +110,19 @@ function mergePages(
     }
   }
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
-  const rows = found.flatMap(({ key, copy }): StoredRow[] =>
+  const rows = found.flatMap(({ key, copy }): StoredRow[] => {
     // If a key has several concurrent values (siblings), list only the first. A `get` of the key returns all of them.
-    visibleValues(copy)
-      .slice(0, 1)
-      .map((value) => ({ key, value, version: copy!.stamp as StoredRow['version'] })),
-  )
+    const [value] = visibleValues(valueAt(copy, nowMs))
+    if (value === undefined) return []
+    const expiry = copy!.expiresAtMs === undefined ? {} : remainingTtl(copy!.expiresAtMs - nowMs)
+    return [
+      {
+        key,
+        value: withExpiry ? prependExpiry(value, expiry) : value,
+        version: versionFromNumber(copy!.stamp),
+      },
+    ]
+  })
   if (rows.length <= limit) return { rows, next: end }
   return { rows: rows.slice(0, limit), next: isReverse ? rows[limit - 1]!.key : rows[limit]!.key }
 }

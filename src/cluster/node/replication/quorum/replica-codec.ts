@@ -6,28 +6,39 @@ import type { MergingType } from '../../../../protocols/quorum/merging.ts'
 import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 
 /** The type codes in the first byte of an encoded value. They are stored on disk, so they must never change. */
-const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4 } as const
-const KIND_MAX = kinds.siblings
+const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4, expiring: 5, expired: 6 } as const
+const KIND_MAX = kinds.expired
 const merging: readonly (MergingType | undefined)[] = [undefined, undefined, 'counter', 'set', 'siblings']
 
 const HEAD_BYTES = 3
 /** The header size including the checksum of a CRDT state. */
 const MERGING_HEAD_BYTES = 7
+const EXPIRY_BYTES = 6
 
-const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEAD_BYTES : MERGING_HEAD_BYTES)
+function headBytesOf(kind: number): number {
+  if (kind === kinds.expiring) return HEAD_BYTES + EXPIRY_BYTES
+  return merging[kind] === undefined ? HEAD_BYTES : MERGING_HEAD_BYTES
+}
+
+function kindOf({ value, type, expiresAtMs, isExpired }: ReplicaValue): number {
+  if (value === undefined) return isExpired ? kinds.expired : kinds.deleted
+  return expiresAtMs === undefined ? kinds[type ?? 'value'] : kinds.expiring
+}
 
 /**
  * Encodes a leaderless keyspace's value as a row, for the wire and for storage. The write timestamp becomes the row's
  * version. The row's value has a header: the type code (one byte), the writing node (two bytes) and, for a CRDT, the
- * checksum of its state (four bytes).
+ * checksum of its state (four bytes) or, for a value with a TTL, its expiry time (six bytes).
  */
-export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: ReplicaValue): StoredRow {
-  const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]
+export function replicaRow(key: Uint8Array, copy: ReplicaValue): StoredRow {
+  const { stamp, writer, value, sum, expiresAtMs } = copy
+  const kind = kindOf(copy)
   const headBytes = headBytesOf(kind)
   const bytes = Buffer.allocUnsafe(headBytes + (value?.length ?? 0))
   bytes[0] = kind
   bytes.writeUInt16BE(writer, 1)
   if (sum !== undefined) bytes.writeUInt32BE(sum, HEAD_BYTES)
+  if (kind === kinds.expiring) bytes.writeUIntBE(expiresAtMs!, HEAD_BYTES, EXPIRY_BYTES)
   if (value !== undefined) bytes.set(value, headBytes)
   return { key, value: bytes, version: versionFromNumber(stamp) }
 }
@@ -48,7 +59,12 @@ export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue 
   }
   const type = merging[kind]
   const head = headOf(row)
-  const content = kind === kinds.deleted ? undefined : value.subarray(headBytesOf(kind))
+  if (kind === kinds.deleted || kind === kinds.expired) return { ...head, value: undefined }
+  const content = value.subarray(headBytesOf(kind))
+  if (kind === kinds.expiring) {
+    const expiresAtMs = Buffer.from(value.buffer, value.byteOffset).readUIntBE(HEAD_BYTES, EXPIRY_BYTES)
+    return { stamp: head.stamp, writer: head.writer, value: content, expiresAtMs }
+  }
   // Every read of a plain value comes here, and a literal is cheaper than a spread.
   if (type === undefined) return { stamp: head.stamp, writer: head.writer, value: content }
   return { ...head, value: content, type }
@@ -70,6 +86,7 @@ export const headRow = ({ key, value, version }: StoredRow): StoredRow => ({
 
 export function headOf({ value, version }: Pick<StoredRow, 'value' | 'version'>): ReplicaValueHeader {
   const writer = nodeId((value[1]! << 8) | value[2]!)
+  if (value[0] === kinds.expired) return { stamp: version, writer, isExpired: true }
   if (merging[value[0]!] === undefined) return { stamp: version, writer }
   const sum = new DataView(value.buffer, value.byteOffset).getUint32(HEAD_BYTES)
   return { stamp: version, writer, sum }

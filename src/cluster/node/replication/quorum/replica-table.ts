@@ -19,9 +19,11 @@ import { readRows, writeRows } from '../../../wire/envelope/rows-codec.ts'
 import { QUORUM_REPLICAS_GROUP, type RecoveredQuorumReplicas } from '../../group/startup/recover.ts'
 import type { StorageOptions } from '../../options/node-options.ts'
 import {
+  numberAt,
   rowContent,
   rowVersion,
   storedRow,
+  systemRowKey,
   userRowKey,
   userRowValue,
   userSpaceEnd,
@@ -36,6 +38,13 @@ interface ReplicaTableDependencies {
    * The keyspaces being removed, for which writes are ignored. Omitted when a stopped node's files are only inspected.
    */
   readonly keyspaces?: { readonly removals: ReadonlyMap<string, unknown> }
+  /** Called when a value with a TTL has been written. */
+  readonly onExpiring?: () => void
+}
+
+export interface ExpiringKey {
+  readonly key: Uint8Array
+  readonly expiresAtMs: number
 }
 
 const ONLY_TERM = term(1)
@@ -117,12 +126,19 @@ export class ReplicaTable {
       after === undefined ? Uint8Array.of(space.deleted) : afterKey(deletedKey(after.version, after.key))
     const found: StoredRow[] = []
     for (const { key } of this.#table.scan(from, deletedKey(stamp, nothing))) {
-      const name = key.subarray(DELETED_HEAD_BYTES)
+      const name = key.subarray(TIME_HEAD_BYTES)
       const copy = this.get(name)
       if (copy !== undefined) found.push(replicaRow(name, copy))
       if (found.length === limit) break
     }
     return found
+  }
+
+  /** Yields the keys of the values that expire before `untilMs`, earliest first, starting after `after`. */
+  *expiring(untilMs: number, after?: ExpiringKey): Iterable<ExpiringKey> {
+    const from = afterKey(expiryKey(after?.expiresAtMs ?? 0, after?.key ?? nothing))
+    for (const { key } of this.#table.scan(from, expiryKey(untilMs, nothing)))
+      yield { key: key.subarray(TIME_HEAD_BYTES), expiresAtMs: numberAt(key, 1) }
   }
 
   /** Yields this node's rows of a keyspace whose keys hash to one slot of the hash ring. */
@@ -140,8 +156,10 @@ export class ReplicaTable {
     // Ignore rows of keyspaces that are being removed, so that a write or repair already in flight cannot bring them
     // back.
     const rows = !removals?.size ? sent : sent.filter(({ key }) => !removals.has(locationOf(key).keyspace))
+    let expires = false
     for (const row of rows) {
       const copy = copyOf(row)
+      expires ||= copy?.expiresAtMs !== undefined
       if (copy?.type === undefined) continue
       const before = this.#inFlight.get(nameOf(row.key))
       this.#inFlight.set(nameOf(row.key), {
@@ -151,6 +169,7 @@ export class ReplicaTable {
     }
     this.#append(MERGE, rows, () => {
       for (const row of rows) this.#persisted(row.key)
+      if (expires) this.#dependencies.onExpiring?.()
       done()
     })
   }
@@ -281,6 +300,8 @@ export function replicaChanges(
   if (held !== undefined && held.value === undefined) {
     changes.push({ key: deletedKey(held.stamp, key), value: undefined })
   }
+  if (held?.expiresAtMs !== undefined)
+    changes.push({ key: expiryKey(held.expiresAtMs, key), value: undefined })
   const rowKey = userRowKey(key)
   const keys = (copy === undefined ? 0 : 1) - (held === undefined ? 0 : 1)
   sums.counted(slot, keys, sizeOf(key, copy) - sizeOf(key, held))
@@ -291,6 +312,7 @@ export function replicaChanges(
   const { value, version } = replicaRow(key, copy)
   changes.push({ key: rowKey, value: userRowValue(version, value, undefined) })
   if (copy.value === undefined) changes.push({ key: deletedKey(copy.stamp, key), value: nothing })
+  if (copy.expiresAtMs !== undefined) changes.push({ key: expiryKey(copy.expiresAtMs, key), value: nothing })
   if (held === undefined) changes.push({ key: slotKey(slot, key), value: nothing })
   return changes
 }
@@ -313,9 +335,11 @@ const space = {
   slot: 0x02,
   /** Prefix of the index of tombstones by timestamp. */
   deleted: 0x03,
+  /** Prefix of the index of values with a TTL by expiry time. */
+  expiry: 0x04,
 } as const
 const SLOT_BYTES = 3
-const DELETED_HEAD_BYTES = 9
+const TIME_HEAD_BYTES = 9
 const nothing = new Uint8Array(0)
 
 const sumsKey = (keyspace: string): Uint8Array => concatBytes([Uint8Array.of(space.sums), utf8(keyspace)])
@@ -324,11 +348,13 @@ const slotKey = (slot: number, key: Uint8Array): Uint8Array =>
   concatBytes([Uint8Array.of(space.slot, slot >> 8, slot & 0xff), key])
 
 function deletedKey(stamp: number, key: Uint8Array): Uint8Array {
-  const head = Buffer.alloc(DELETED_HEAD_BYTES)
+  const head = Buffer.alloc(TIME_HEAD_BYTES)
   head[0] = space.deleted
   head.writeBigUInt64BE(BigInt(stamp), 1)
   return concatBytes([head, key])
 }
+
+const expiryKey = (atMs: number, key: Uint8Array): Uint8Array => systemRowKey(space.expiry, atMs, key)
 
 const afterKey = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
 

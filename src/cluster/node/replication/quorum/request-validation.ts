@@ -8,12 +8,14 @@ import {
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Request, WriteRequirements } from '../../../wire/envelope/envelope.ts'
+import { EXPIRY_VERSION } from '../../../wire/protocol-version.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
 
 export interface LeaderlessWrite {
   readonly key: Uint8Array
   /** The value to write, or undefined to delete the key. */
   readonly value: Uint8Array | undefined
+  readonly ttlMs: number | undefined
   readonly settings: KeyspaceSettings
   /** The number of replicas that this write waits for; 0 for the keyspace's setting. */
   readonly acknowledge: number
@@ -37,11 +39,31 @@ export function writeOf(
   const asked = notPromised(command)
   const settings = keyspaces.of(touched.key)!
   if (asked !== undefined) throw unsupported(touched.key, settings, asked)
+  const ttlMs = operation!.kind === 'put' ? operation!.ttlMs : undefined
+  if (ttlMs !== undefined) checkTtlSupport(touched.key, settings, keyspaces.protocolVersion)
   if (settings.type !== undefined) throw unsupported(touched.key, settings, `a ${operation!.kind}`)
   const { key } = operation!
   const value = operation!.kind === 'delete' ? undefined : operation!.value
   refuseCount('acknowledge', acknowledge, settings)
-  return { key, value, settings, acknowledge: acknowledge < settings.write ? 0 : acknowledge, requirements }
+  return {
+    key,
+    value,
+    ttlMs,
+    settings,
+    acknowledge: acknowledge < settings.write ? 0 : acknowledge,
+    requirements,
+  }
+}
+
+function checkTtlSupport(key: Uint8Array, settings: KeyspaceSettings, protocolVersion: number): void {
+  if (settings.conflicts !== 'newest') {
+    const advice =
+      'it merges concurrent writes, so no single write decides when a key expires. Omit the TTL, or use a keyspace created with conflicts newest'
+    throw unsupported(key, settings, 'a time to live', advice)
+  }
+  if (protocolVersion >= EXPIRY_VERSION) return
+  const advice = `the cluster uses protocol version ${protocolVersion}, and this needs ${EXPIRY_VERSION}. Upgrade every member`
+  throw unsupported(key, settings, 'a time to live yet', advice)
 }
 
 export function refuseRead(
@@ -98,6 +120,5 @@ function notPromised({ comparisons, ranges, operations, idempotencyKey }: Commit
   const [operation] = operations
   if (operation?.kind === 'append') return 'an append'
   if (operation?.kind !== 'put') return undefined
-  if (operation.lease !== undefined) return 'a put with a lease'
-  return operation.ttlMs === undefined ? undefined : 'a put with a time to live'
+  return operation.lease === undefined ? undefined : 'a put with a lease'
 }
