@@ -14,7 +14,7 @@ export interface CacheOptions<Value> {
   readonly sizeBytesMax?: number | undefined
   /** Serves values from this process's memory, and so may miss another process's write, for this long (default 0). */
   readonly localMs?: number | undefined
-  /** How long `get` and `getOrCompute` wait for a response before they continue without the store (default 500). */
+  /** How long the store may answer nothing before `get` and `getOrCompute` continue without it (default 500). */
   readonly storeTimeoutMs?: number | undefined
   /** How long a computation may run before its signal aborts and its callers get `timeout` (default 60,000). */
   readonly computeTimeoutMs?: number | undefined

@@ -105,6 +105,17 @@ test('an outage costs one wait and one warning, and its computations are shared 
     expect(a.cache.stats()).toMatchObject({ bypasses: 5, misses: 1, computations: 4 })
   }))
 
+test('a burst of misses fills the cache, although the busy store takes longer than storeTimeoutMs', () =>
+  withCaches({}, async ({ a, b, sleep }) => {
+    const commit = a.store.commit.bind(a.store)
+    let queue = Promise.resolve()
+    a.store.commit = (...args) => (queue = queue.then(() => sleep(100))).then(() => commit(...args))
+    const keys = Array.from({ length: 20 }, (_, i) => `${i}`)
+    await Promise.all(keys.map((key) => a.cache.getOrCompute(key, () => key)))
+    expect(await Promise.all(keys.map((key) => b.cache.get(key)))).toEqual(keys)
+    expect(a.logger.events()).toEqual([])
+  }))
+
 test('a caller that waits for another process notices an outage', () =>
   withCaches({}, async ({ a, b, slow, sleep, timed }) => {
     void b.cache.getOrCompute('k', slow(30_000, 'far'))

@@ -6,6 +6,8 @@ import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 
 const PROBE_INTERVAL_MS = 500
+/** A timeout takes several timers, so that responses are still read after a computation has blocked the event loop. */
+const CHECKS = 4
 
 const isOutage = (error: unknown): boolean => isTransient(error) || hasCode(error, 'disk')
 
@@ -20,6 +22,7 @@ interface BreakerOptions {
 /** Bounds the wait for the store. After a failure no caller waits, until a background probe gets a response. */
 export class StoreBreaker {
   isOpen = false
+  #responses = 0
   readonly #context: BlockContext
   readonly #options: BreakerOptions
 
@@ -28,15 +31,26 @@ export class StoreBreaker {
     this.#options = options
   }
 
-  /** Settles like `request`, but resolves to undefined in an outage. The request is not cancelled. */
+  /**
+   * Settles like `request`, but resolves to undefined in an outage. The request is not cancelled. A store that answers
+   * other requests is only busy: bypassing it would keep a cold cache from ever filling.
+   */
   wait<Result>(request: Promise<Result>, timeoutMs: number): Promise<Result | undefined> {
     const { runtime } = this.#context
     return new Promise<Result | undefined>((resolve, reject) => {
-      const expire = (): void =>
-        reject(new DureError('timeout', `no response within storeTimeoutMs (${timeoutMs} ms)`))
-      // Two timers, so that a response is still read after a computation has blocked the event loop.
-      let timer = runtime.timer(timeoutMs / 2, () => (timer = runtime.timer(timeoutMs / 2, expire)))
-      request.finally(() => timer.cancel()).then(resolve, reject)
+      let responses = this.#responses
+      let silentChecks = 0
+      const check = (): void => {
+        silentChecks = responses === this.#responses ? silentChecks + 1 : 0
+        responses = this.#responses
+        if (silentChecks < CHECKS) timer = runtime.timer(timeoutMs / CHECKS, check)
+        else reject(new DureError('timeout', `no response within storeTimeoutMs (${timeoutMs} ms)`))
+      }
+      let timer = runtime.timer(timeoutMs / CHECKS, check)
+      request.finally(() => timer.cancel()).then((result) => {
+        this.#responses++
+        resolve(result)
+      }, reject)
       if (this.isOpen) resolve(undefined)
     }).catch((error: unknown) => this.failed(error, timeoutMs))
   }
