@@ -48,6 +48,8 @@ const sagaOf = (dure: Dure) => dure.saga<number, unknown>('trip', async (steps) 
 const streamsOf = (dure: Dure) =>
   dure.eventStore<number, number>('sums', { initial: 0, evolve: (sum, add) => sum + add })
 
+const answersOf = (dure: Dure) => dure.cache('answers', { ttlMs: DAY_MS, storeTimeoutMs: 30_000 })
+
 const usersOf = (dure: Dure) =>
   dure.keyspace<string>('users', { indexes: { email: { by: (email) => email, unique: true } } })
 
@@ -63,6 +65,7 @@ async function tokenOf(dure: Dure, above = 0): Promise<number> {
 async function seed(dure: Dure) {
   const { version } = await dure.keyspace('cities').put('서울', { people: 9_602_000 })
   await dure.keyspace('cache').put('long', 1, { ttlMs: DAY_MS })
+  await answersOf(dure).set('a', 42)
   await usersOf(dure).put('ann', 'ann@example.com')
   // This writer does not know the index.
   await dure.keyspace('users').put('bob', 'bob@example.com')
@@ -77,6 +80,7 @@ async function expectSeeded(dure: Dure, { version, token }: Awaited<ReturnType<t
   await tokenOf(dure, token)
   expect(await dure.keyspace('cities').get('서울')).toMatchObject({ value: { people: 9_602_000 }, version })
   expect((await dure.keyspace('cache').get('long')).value).toBe(1)
+  expect(await answersOf(dure).get('a')).toBe(42)
   for (const name of ['ann', 'bob'])
     expect(await usersOf(dure).index('email').get(`${name}@example.com`)).toMatchObject({ key: name })
   const seen: unknown[] = []
@@ -204,7 +208,8 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     const [from, to] = [join(root, 'round'), join(root, 'round-again')]
     const seeded = await using({ directory: from }, seed)
     await copy(from, server.url, '--to-schema', 'round')
-    expect(await sql("select from round.entry where due > now() + interval '23 hours'")).toHaveLength(1)
+    // The key with a TTL, and the two rows of the cached value.
+    expect(await sql("select from round.entry where due > now() + interval '23 hours'")).toHaveLength(3)
     // A failover has advanced the counter beyond 32 bits, and an SQL client has added a job.
     await sql("update round.state set commits = commits + 10000000000; select round.add_job('staged', '7')")
     await copy(server.url, server.url, '--from-schema', 'round', '--to-schema', 'round2')

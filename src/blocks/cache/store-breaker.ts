@@ -47,10 +47,12 @@ export class StoreBreaker {
         else reject(new DureError('timeout', `no response within storeTimeoutMs (${timeoutMs} ms)`))
       }
       let timer = runtime.timer(timeoutMs / CHECKS, check)
-      request.finally(() => timer.cancel()).then((result) => {
-        this.#responses++
-        resolve(result)
-      }, reject)
+      request
+        .finally(() => timer.cancel())
+        .then((result) => {
+          this.#responses++
+          resolve(result)
+        }, reject)
       if (this.isOpen) resolve(undefined)
     }).catch((error: unknown) => this.failed(error, timeoutMs))
   }
