@@ -43,6 +43,13 @@ export interface SharedComputation {
   readonly result: Promise<Uint8Array | undefined | 'retry'>
 }
 
+type LocalEntry = Entry & { readonly seenAtMs: number }
+
+/** The published types must not name `lru-cache`, which is bundled and not installed. */
+interface LocalEntries extends Pick<Map<string, LocalEntry>, 'get' | 'delete' | 'clear'> {
+  set(key: string, entry: LocalEntry): void
+}
+
 /** What all `Cache` objects of one name share in a client. */
 export class CacheState {
   readonly context: BlockContext
@@ -59,7 +66,7 @@ export class CacheState {
   }
   readonly computations = new Map<string, SharedComputation>()
   /** Entries carry a time from the runtime's clock, so the library's own TTL is not used. */
-  readonly local = new LRUCache<string, Entry & { readonly seenAtMs: number }>({
+  readonly local: LocalEntries = new LRUCache<string, LocalEntry>({
     maxSize: LOCAL_BYTES_MAX,
     sizeCalculation: ({ bytes }, key) => LOCAL_OVERHEAD_BYTES + key.length + bytes.length,
   })
