@@ -128,3 +128,9 @@ test.for([
     expect(putFor(cluster, n1, 1_000)).toMatchObject(refusal)
   overFeatures(seeds, { ...strict, ...settings }, scenario, { nodes: 3, firstProtocolVersion })
 })
+
+test('a single node that has not raised its protocol version asks for a retry', () => {
+  const scenario = (cluster: ScenarioCluster): void =>
+    expect(putFor(cluster, n1, 1_000)).toMatchObject({ code: 'unavailable', retryable: true })
+  overFeatures(seeds, strict, scenario, { nodes: 1, firstProtocolVersion: EXPIRY_VERSION - 1 })
+})

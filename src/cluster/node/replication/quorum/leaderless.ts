@@ -212,7 +212,7 @@ export class Leaderless {
         )
     } catch (error) {
       if (!(error instanceof DureError)) throw error
-      this.#finish(open, errorResponse(error.code, error.message))
+      this.#finish(open, errorResponse(error.code, error.message, { retryable: error.retryable }))
     }
     return true
   }
@@ -359,7 +359,8 @@ export class Leaderless {
         throw unsupported(asked, keyspaces.of(asked)!, 'an atomic read of several keys')
       }
       case 'command': {
-        const write = writeOf(request, keyspaces)
+        const { raft } = this.#dependencies.system
+        const write = writeOf(request, keyspaces, () => membersOf(raft.membership).length === 1)
         return write && (() => this.#coordinator.write(write, { request, isForwarded, open }))
       }
       case 'range': {

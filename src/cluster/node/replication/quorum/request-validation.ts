@@ -29,6 +29,7 @@ export interface LeaderlessWrite {
 export function writeOf(
   { command: bytes, acknowledge = 0, requirements }: Extract<Request, { kind: 'command' }>,
   keyspaces: Keyspaces,
+  isOnlyMember: () => boolean,
 ): LeaderlessWrite | undefined {
   const command = decodeCommand(bytes)
   if (command.kind !== 'commit') return undefined
@@ -40,7 +41,7 @@ export function writeOf(
   const settings = keyspaces.of(touched.key)!
   if (asked !== undefined) throw unsupported(touched.key, settings, asked)
   const ttlMs = operation!.kind === 'put' ? operation!.ttlMs : undefined
-  if (ttlMs !== undefined) checkTtlSupport(touched.key, settings, keyspaces.protocolVersion)
+  if (ttlMs !== undefined) checkTtlSupport(touched.key, settings, keyspaces.protocolVersion, isOnlyMember)
   if (settings.type !== undefined) throw unsupported(touched.key, settings, `a ${operation!.kind}`)
   const { key } = operation!
   const value = operation!.kind === 'delete' ? undefined : operation!.value
@@ -55,13 +56,23 @@ export function writeOf(
   }
 }
 
-function checkTtlSupport(key: Uint8Array, settings: KeyspaceSettings, protocolVersion: number): void {
+function checkTtlSupport(
+  key: Uint8Array,
+  settings: KeyspaceSettings,
+  protocolVersion: number,
+  isOnlyMember: () => boolean,
+): void {
   if (settings.conflicts !== 'newest') {
     const advice =
       'it merges concurrent writes, so no single write decides when a key expires. Omit the TTL, or use a keyspace created with conflicts newest'
     throw unsupported(key, settings, 'a time to live', advice)
   }
   if (protocolVersion >= EXPIRY_VERSION) return
+  // A directory of an earlier release raises its version a moment after it opens.
+  if (isOnlyMember())
+    throw new DureError('unavailable', 'the store is still raising its protocol version: retry', {
+      retryable: true,
+    })
   const advice = `the cluster uses protocol version ${protocolVersion}, and this needs ${EXPIRY_VERSION}. Upgrade every member`
   throw unsupported(key, settings, 'a time to live yet', advice)
 }
