@@ -376,6 +376,12 @@ test('a trim waits for a projection whose errors its user cannot read', async ()
   expect(await dure.topic('held').trim({ upTo: (await from.publish(2)).cursor })).toBe(1)
 })
 
+test('a role for blobs covers one store, and a reader cannot write', async () => {
+  const { dure } = await node.user(['reader:+blob/files'])
+  await expect(dure.blobs('files-2').get('a')).rejects.toThrow('reader:+blob/files-2')
+  await expect(dure.blobs('files').put('a', [])).rejects.toThrow('writer:+blob/files')
+})
+
 test('dure.health() needs no role', async () => {
   const { dure } = await node.user([])
   expect(await dure.health()).toMatchObject({ isHealthy: true })

@@ -109,6 +109,16 @@ test('arguments are checked, and copied at the call', async () => {
     await expect(call()).rejects.toMatchObject({ code: 'invalid' })
 })
 
+test('blobs keep their content and order when their rows are copied to another keyspace', async () => {
+  await using dure = await testDure()
+  const [blobs, copied] = [dure.blobs('files'), dure.blobs('copied')]
+  for (const key of ['9', '10']) await blobs.put(key, utf8(key))
+  for (const { key, value } of await rowsOf(dure, blobs))
+    await dure.store.put(utf8(text(key).replace('files', 'copied')), value)
+  expect(await copied.prune({ keepLast: 1 })).toEqual(['9'])
+  await expectContent(copied, '10', utf8('10'))
+})
+
 test('a whole read checks the SHA-256', async () => {
   await using dure = await testDure()
   const blobs = dure.blobs('files')

@@ -1,3 +1,4 @@
+import { expectContent, first } from '../blocks/blob-suite.ts'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -70,6 +71,7 @@ async function seed(dure: Dure) {
   // This writer does not know the index.
   await dure.keyspace('users').put('bob', 'bob@example.com')
   await dure.queue('mails').add('hello')
+  await dure.blobs('models').put('a', first, { ttlMs: DAY_MS })
   await dure.topic('clicks').publish(1)
   await streamsOf(dure).decide('a', () => [2, 3])
   await sagaOf(dure).start(1, { id: 'one' })
@@ -83,6 +85,8 @@ async function expectSeeded(dure: Dure, { version, token }: Awaited<ReturnType<t
   expect(await answersOf(dure).get('a')).toBe(42)
   for (const name of ['ann', 'bob'])
     expect(await usersOf(dure).index('email').get(`${name}@example.com`)).toMatchObject({ key: name })
+  await dure.blobs('models').collect()
+  await expectContent(dure.blobs('models'), 'a', first)
   const seen: unknown[] = []
   await dure.topic('clicks').publish(2)
   await using _group = await dure.topic('clicks').subscribe('seen', ({ data }) => void seen.push(data))

@@ -56,6 +56,15 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
     }
   }
 
+  test('the change feed holds no second copy of a blob', async () => {
+    await clients[0].blobs('unfed').put('a', new Uint8Array(100_000), { ttlMs: 600_000 })
+    await inSql('rollback', async (tx) => {
+      const count = async (table: string) =>
+        (await tx.query(`select from dure.${table} where key like 'dure-blobs-unfed%chunk/%'`)).rowCount
+      expect([await count('entry'), await count('change')]).toEqual([2, 0])
+    })
+  })
+
   test('indexes are created and maintained inside SQL transactions', async () => {
     const [dure] = clients
     const users = dure.keyspace<string>('sql-users', {

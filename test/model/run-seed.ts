@@ -1,3 +1,4 @@
+import { blobs } from './blobs/application.ts'
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { cache } from './cache/application.ts'
@@ -35,8 +36,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { indexes },
   { guard },
   { projections },
-  { cache },
-]
+  { cache }, { blobs }]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>

@@ -27,6 +27,8 @@ export interface Manifest extends Owner {
   readonly chunkBytes: number
   readonly sha256: string
   readonly metadata: unknown
+  /** Greater than that of every blob that was stored before. Unlike a row's version, it survives an export. */
+  readonly ordinal: number
   readonly createdAtMs: number
   readonly expiresAtMs: number | undefined
 }
@@ -91,6 +93,10 @@ export class BlobRows {
     return this.#key(`hold/${id}`)
   }
 
+  order(id: string, ordinal: number): Uint8Array {
+    return this.#key(`order/${padded(ordinal)}/${id}`)
+  }
+
   /** The entry in the collector's queue for a blob that has a TTL. */
   expiry(id: string, atMs: number): Uint8Array {
     return this.#key(`due/${padded(atMs)}/${id}/expired`)
@@ -111,12 +117,13 @@ export class BlobRows {
   }
 
   /** Hands chunks to the collector. The same commit must remove the manifest or the upload that owns them. */
-  retire({ key, id, expiresAtMs }: Owner & Partial<Manifest>, graceMs: number): Operation[] {
+  retire({ key, id, ordinal, expiresAtMs }: Owner & Partial<Manifest>, graceMs: number): Operation[] {
     const atMs = graceMs === 0 ? 0 : Math.floor(this.context.runtime.clock.wallMs()) + graceMs
     const operations = [
       putJson(this.#key(`due/${padded(atMs)}/${id}`), { key, id }),
       this.setHold(id, graceMs),
     ]
+    if (ordinal !== undefined) operations.push({ kind: 'delete', key: this.order(id, ordinal) })
     if (expiresAtMs !== undefined) operations.push({ kind: 'delete', key: this.expiry(id, expiresAtMs) })
     return operations
   }
@@ -128,10 +135,19 @@ export class BlobRows {
   }
 
   /** Returns the index after the last stored chunk. An unfinished upload may have gaps before it. */
-  async chunksEnd(id: string): Promise<number> {
+  chunksEnd(id: string): Promise<number> {
+    return this.#nextNumber(`chunk/${id}/`)
+  }
+
+  nextOrdinal(): Promise<number> {
+    return this.#nextNumber('order/')
+  }
+
+  async #nextNumber(under: string): Promise<number> {
+    const prefix = this.#key(under)
     const options = { ...this.call, reverse: true, limit: 1, valueBytesMax: 0 }
-    const [last] = await readPage(this.context.store, prefixRange(this.#key(`chunk/${id}/`)), options)
-    return last === undefined ? 0 : Number(text(last.key).slice(-DIGITS)) + 1
+    const [last] = await readPage(this.context.store, prefixRange(prefix), options)
+    return last === undefined ? 0 : Number.parseInt(text(last.key.subarray(prefix.length)), 10) + 1
   }
 
   #key(rest: string): Uint8Array {

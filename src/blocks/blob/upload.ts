@@ -158,12 +158,14 @@ export class Upload {
     const { metadata, ttlMs, graceMs } = this.#options
     const { id } = this.#owner
     const key = rows.manifest(this.#owner.key)
+    const ordinal = await rows.nextOrdinal()
     const createdAtMs = Math.floor(rows.context.runtime.clock.wallMs())
     const expiresAtMs = ttlMs === undefined ? undefined : createdAtMs + ttlMs
-    const manifest = { ...this.#owner, ...content, metadata, createdAtMs, expiresAtMs }
+    const manifest = { ...this.#owner, ...content, metadata, ordinal, createdAtMs, expiresAtMs }
     const operations: Operation[] = [
       ...lastChunk,
       putJson(key, manifest, ttlMs),
+      putJson(rows.order(id, ordinal), {}, ttlMs),
       { kind: 'delete', key: rows.upload(this.#owner) },
       rows.setHold(id, ttlMs === undefined ? 0 : ttlMs + graceMs),
     ]

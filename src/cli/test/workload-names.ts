@@ -30,6 +30,7 @@ export const workloadNames = [
   'schedules',
   'limiter',
   'cache',
+  'blobs',
   'job-control',
   'remote-jobs',
   'event-store',

@@ -124,6 +124,16 @@ const cache: DataKind = {
   has: async ({ dure }, name, id) => (await cacheOf(dure, name).get(`${id}`)) === id,
 }
 
+const blob: DataKind = {
+  name: 'blobs',
+  title: 'blob',
+  write: ({ dure }, name, id) => dure.blobs(name).put(`${id}`, Uint8Array.of(id % 256)),
+  async has({ dure }, name, id) {
+    const found = await dure.blobs(name).get(`${id}`)
+    return (await found?.bytes())?.[0] === id % 256
+  },
+}
+
 const streamsOf = (dure: Dure, name: string) =>
   dure.eventStore<number[], number>(name, { initial: [], evolve: (ids, id) => [...ids, id] })
 
@@ -266,5 +276,5 @@ const idempotencyKeys: DataKind = {
  */
 export const blockKinds = (): readonly DataKind[] => [
   ...[queue, topic, saga, schedule, storedSchedule, limiter, cache, eventStore, projection, reservation],
-  ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex],
+  ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex, blob],
 ]

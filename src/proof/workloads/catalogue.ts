@@ -1,3 +1,4 @@
+import { blobs } from './blobs/blobs.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { suggest } from '../../foundation/text/suggest.ts'
 import { bank } from './bank/bank.ts'
@@ -72,6 +73,7 @@ export const workloads: readonly Workload[] = [
   schedules,
   limiter,
   cache,
+  blobs,
   jobControl,
   remoteJobs,
   eventStore,

@@ -63,6 +63,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   schedules: ['torn-commit', 'lost-update'],
   limiter: ['lost-update'],
   cache: ['lost-update'],
+  blobs: ['stale-read'],
   'job-control': ['lost-update'],
   'remote-jobs': ['lost-update'],
   'event-store': ['lost-update', 'stale-read', 'torn-commit'],
