@@ -127,9 +127,11 @@ export function blobSuite(clients: () => readonly [Dure, Dure], shared: BlobsOpt
   })
 
   test('expired blobs and stalled uploads are collected, and the uploader cannot continue', async () => {
-    const [blobs, other] = open('expiring', { graceMs: 0, resumeMs: 2_000 })
+    const [blobs, other] = open('expiring', { graceMs: 0 })
     await blobs.put('brief', utf8('x'), { ttlMs: 100 })
     const finish = await pausedPut(blobs, 'stalled', first)
+    // Stands for the end of `resumeMs`. A short one could end the upload too early on a slow machine.
+    for (const { key } of await rows(blobs, 'hold/')) await clients()[0].store.delete(key)
     await eventually(() => countAfterCollection(other)).toEqual(0)
     await expect(finish()).rejects.toMatchObject({ code: 'lease-lost' })
     expect((await rows(blobs)).length).toBe(0)

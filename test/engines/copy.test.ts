@@ -71,7 +71,7 @@ async function seed(dure: Dure) {
   // This writer does not know the index.
   await dure.keyspace('users').put('bob', 'bob@example.com')
   await dure.queue('mails').add('hello')
-  await dure.blobs('models').put('a', first, { ttlMs: DAY_MS })
+  await dure.blobs('models').put('a', first, { ttlMs: DAY_MS / 2 })
   await dure.topic('clicks').publish(1)
   await streamsOf(dure).decide('a', () => [2, 3])
   await sagaOf(dure).start(1, { id: 'one' })

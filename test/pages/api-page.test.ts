@@ -32,6 +32,7 @@ const guides = await Promise.all(
   [
     'docs/operating/dashboard.md',
     'docs/guides/indexes.md',
+    'docs/guides/blobs.md',
     'docs/guides/caching.md',
     'docs/learn/placement.md',
     'docs/learn/time.md',

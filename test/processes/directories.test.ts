@@ -1,3 +1,4 @@
+import { open } from '../../src/entries/index.ts'
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
@@ -169,6 +170,20 @@ test('a read-only directory is refused', async ({ skip }) => {
   disk.remount('rw')
   await cluster.start(1)
 })
+
+test('a blob that would fill the disk is refused, and resumes when there is space', async ({ skip }) => {
+  using disk = SmallDisk.mount(320)
+  if (disk === undefined) return skip(NOT_PERMITTED)
+  await using dure = await open({ directory: disk.directory('data') })
+  const blobs = dure.blobs('files')
+  const large = Array<Uint8Array>(48).fill(new Uint8Array(1 << 20))
+  await blobs.put('a', utf8('earlier'))
+  await expect(blobs.put('a', large)).rejects.toMatchObject({ code: 'disk', outcome: 'failed' })
+  expect(await (await blobs.get('a'))!.bytes()).toEqual(utf8('earlier'))
+  await dure.queue('mails').add('x'.repeat(100_000))
+  disk.remount('size=600m')
+  expect((await blobs.put('a', large)).resumedBytes).toBeGreaterThan(0)
+}, 120_000)
 
 test('a node whose disk is full stops, the others go on, and with more space it is back with all it had', async ({
   skip,

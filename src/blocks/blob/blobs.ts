@@ -48,7 +48,8 @@ interface VersionedManifest {
 
 /** Other writes wait behind the bytes in flight, so a shared store gets few at a time. */
 function transferOf(engine: string): { readonly chunkBytes: number; readonly concurrency: number } {
-  if (engine === 'embedded') return { chunkBytes: 512 << 10, concurrency: 8 }
+  // Together they fit the log's reusable buffer.
+  if (engine === 'embedded') return { chunkBytes: 512 << 10, concurrency: 6 }
   return { chunkBytes: 64 << 10, concurrency: engine === 'postgres' ? 1 : 4 }
 }
 

@@ -7,6 +7,7 @@ import type { BlobSource } from './blob-types.ts'
 export class Chunker {
   readonly chunkBytes: number
   readonly #rows: AsyncGenerator<Uint8Array, Uint8Array>
+  readonly #spare: Uint8Array[] = []
   #first: Promise<IteratorResult<Uint8Array, Uint8Array>> | undefined
   #isClosed = false
 
@@ -35,6 +36,11 @@ export class Chunker {
     return next
   }
 
+  /** Reuses the memory of a stored row. Allocating each row causes frequent full garbage collections. */
+  recycle(row: Uint8Array): void {
+    this.#spare.push(row)
+  }
+
   /** Closes the source once its pending read has ended. */
   close(): void {
     this.#isClosed = true
@@ -59,7 +65,7 @@ export class Chunker {
         filled += part.length
         if (filled < row.length) break
         yield row
-        row = new Uint8Array(row.length)
+        row = this.#spare.pop() ?? new Uint8Array(row.length)
         filled = HEADER_BYTES
       }
     }

@@ -77,10 +77,12 @@ export class Upload {
     if (!next.done) await this.#begin()
     let index = 0
     for (; !next.done; next = await read()) {
-      hash.update(next.value.subarray(HEADER_BYTES))
+      const row = next.value
+      hash.update(row.subarray(HEADER_BYTES))
       if (this.#inFlight.length >= concurrency) await this.#inFlight.shift()
       failed.signal.throwIfAborted()
-      this.#inFlight.push(this.#writeChunk(index++, next.value).catch((error) => failed.abort(error)))
+      const written = this.#writeChunk(index++, row).then(() => chunker.recycle(row))
+      this.#inFlight.push(written.catch((error) => failed.abort(error)))
     }
     await Promise.all(this.#inFlight)
     failed.signal.throwIfAborted()

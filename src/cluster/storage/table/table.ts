@@ -32,6 +32,9 @@ export interface Table {
   /** Bytes of committed rows that are not yet durable: what a flush would write. */
   readonly unflushedBytes: number
 
+  /** Estimates the disk space that remains after the next flush. A table in memory omits it. */
+  spareBytes?(): number
+
   /**
    * Returns the key's current value, or undefined if it has none. If `bytesMax` is given, the table is allowed to
    * truncate the value to that length. The caller must not modify the returned bytes.

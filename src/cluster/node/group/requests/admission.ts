@@ -1,3 +1,5 @@
+import { textAfter } from '../../../../foundation/bytes.ts'
+import { BLOB_KEYSPACE_PREFIX } from '../../../../ports/key-value/blob-keys.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
@@ -8,6 +10,11 @@ import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/c
 import type { GroupDependencies } from '../group-dependencies.ts'
 import type { Proposals } from './proposals.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
+
+/** The smallest full chunk of a blob. Smaller commands are spared the cost of checking the disk. */
+const CHUNK_BYTES_MIN = 64 << 10
+/** The disk space that blobs leave for the log and for other writes. */
+const RESERVE_MIB = 256
 
 /** The checks that an external command must pass before the leader proposes it. */
 export class Admission {
@@ -52,11 +59,22 @@ export class Admission {
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }
     checkCommand(bytes, stateMachine.protocolVersion)
+    if (bytes.length >= CHUNK_BYTES_MIN) this.#checkDiskSpace(bytes)
     const { ownedRange } = stateMachine
     if (!ownedRange.isDivided) return undefined
     const command = decodeCommand(bytes)
     refuseElsewhere(refusalOf(ownedRange, command) ?? appendRefusal(ownedRange, command))
     return ownedRange.isPartition || this.#dependencies.id === 0 ? command : undefined
+  }
+
+  /** A full disk stops the node, so one upload must not be able to fill it. */
+  #checkDiskSpace(bytes: Uint8Array): void {
+    const spareBytes = this.#dependencies.table.spareBytes?.()
+    if (spareBytes === undefined || spareBytes >= RESERVE_MIB << 20) return
+    const command = decodeCommand(bytes)
+    if (command.kind !== 'commit') return
+    if (command.operations.some(({ key }) => textAfter(BLOB_KEYSPACE_PREFIX, key) !== undefined))
+      throw new DureError('disk', `the disk is nearly full, and blobs must leave ${RESERVE_MIB} MiB free: delete blobs, or add space`)
   }
 
   #enqueue(bytes: Uint8Array, request: OpenRequest): void {

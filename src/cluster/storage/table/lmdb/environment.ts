@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { RootDatabase } from 'lmdb'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
@@ -61,6 +61,23 @@ export function openEnvironment(directory: string): Database {
     void database?.close()
     throw error instanceof DureError ? error : tableError(directory, error as Error)
   }
+}
+
+type PageCounts = Record<'pageSize' | 'lastPageNumber' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>
+
+/** The free space of the disk and of the database file. The latter counts for at most half, because logs cannot use it. */
+export function freeBytes(database: Database, directory: string): number {
+  let diskBytes: number
+  try {
+    const { blocks, bavail, bsize } = statfsSync(directory)
+    diskBytes = blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+  } catch {
+    // Not every file system reports its size. If the disk is faulty, the next write reports that.
+    return Number.POSITIVE_INFINITY
+  }
+  const pages = database.getStats() as PageCounts
+  const used = pages.treeBranchPageCount + pages.treeLeafPageCount + pages.overflowPages
+  return diskBytes + Math.min(diskBytes, (pages.lastPageNumber - used) * pages.pageSize)
 }
 
 function checkFormat(directory: string, found: string): void {

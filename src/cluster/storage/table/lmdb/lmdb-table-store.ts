@@ -77,6 +77,7 @@ class LmdbTableStore implements TableStore {
     const { abort, chunkBytes = CHUNK_BYTES, viewsMax = VIEWS_MAX } = this.#options
     const table = new LmdbTable(group, this.#readMeta(group, initial), {
       database: this.#database,
+      directory: this.#options.directory,
       writer: this.#writer,
       warm: this.#warm,
       abort,

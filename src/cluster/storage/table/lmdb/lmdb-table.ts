@@ -13,7 +13,7 @@ import type {
   TableSnapshot,
 } from '../table.ts'
 import { EmptyRanges } from './empty-ranges.ts'
-import type { Database } from './environment.ts'
+import { type Database, freeBytes } from './environment.ts'
 import { HotRowCache } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
@@ -31,6 +31,7 @@ import type { Writer } from './writer.ts'
 
 export interface LmdbTableDependencies {
   readonly database: Database
+  readonly directory: string
   readonly writer: Writer
   readonly warm: WarmTables
   readonly abort: (reason: Error) => void
@@ -96,6 +97,11 @@ export class LmdbTable implements Table {
 
   get unflushedBytes(): number {
     return this.#active.sizeBytes + (this.#flushing?.sizeBytes ?? 0)
+  }
+
+  spareBytes(): number {
+    const { database, directory } = this.#dependencies
+    return freeBytes(database, directory) - this.unflushedBytes
   }
 
   get(key: Uint8Array, bytesMax: number = Number.POSITIVE_INFINITY): Uint8Array | undefined {
