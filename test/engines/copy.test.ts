@@ -1,4 +1,3 @@
-import { expectContent, first } from '../blocks/blob-suite.ts'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,6 +16,7 @@ import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, type OpenOptions, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { internal } from '../../src/foundation/internal.ts'
+import { expectContent, first } from '../blocks/blob-suite.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 

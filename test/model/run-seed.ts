@@ -1,6 +1,6 @@
-import { blobs } from './blobs/application.ts'
 import { inspect } from 'node:util'
 import fc from 'fast-check'
+import { blobs } from './blobs/application.ts'
 import { cache } from './cache/application.ts'
 import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
@@ -36,7 +36,9 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { indexes },
   { guard },
   { projections },
-  { cache }, { blobs }]
+  { cache },
+  { blobs },
+]
 const MILLION = 1_000_000
 
 const featuresOf = (seed: number): Record<string, Feature> =>

@@ -178,7 +178,9 @@ export class Blobs<Metadata = unknown> {
     checkInteger('keepLast', keepLast, 0)
     const blobs: VersionedManifest[] = []
     for await (const blob of this.#scan(rows, { prefix })) blobs.push(blob)
-    blobs.sort((left, right) => left.manifest.ordinal - right.manifest.ordinal || left.version - right.version)
+    blobs.sort(
+      (left, right) => left.manifest.ordinal - right.manifest.ordinal || left.version - right.version,
+    )
     const deleted: string[] = []
     for (const blob of blobs.slice(0, Math.max(0, blobs.length - keepLast)))
       if (await this.#removeBlob(rows, blob)) deleted.push(blob.manifest.key)

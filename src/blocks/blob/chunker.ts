@@ -49,7 +49,7 @@ export class Chunker {
   }
 
   async *#split(pieces: Iterable<unknown> | AsyncIterable<unknown>): AsyncGenerator<Uint8Array, Uint8Array> {
-    let row = new Uint8Array(HEADER_BYTES + this.chunkBytes)
+    let row: Uint8Array = new Uint8Array(HEADER_BYTES + this.chunkBytes)
     let filled = HEADER_BYTES
     for await (const piece of pieces) {
       if (this.#isClosed) break

@@ -189,10 +189,14 @@ const FULL_COMMITS_FEED_BYTES_MIN = 49_152
 function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
   const bytesMin =
     workload === 'flows' || workload === 'indexes' ? FULL_COMMITS_FEED_BYTES_MIN : FEED_BYTES_MIN
+  // The feed must hold the largest entry, which for blobs includes a chunk.
+  const chunkBytes = workload === 'blobs' ? 65_536 : 0
   const hasSmallFeed = random.next() < 0.7
   return {
     feed: {
-      bytesMax: hasSmallFeed ? random.integer(bytesMin, 65_536) : stateMachineBounds.feed.bytesMax,
+      bytesMax: hasSmallFeed
+        ? chunkBytes + random.integer(bytesMin, 65_536)
+        : stateMachineBounds.feed.bytesMax,
       entriesMax: hasSmallFeed ? random.integer(20, 1_000) : stateMachineBounds.feed.entriesMax,
       blockBytes: random.integer(256, 8_192),
     },

@@ -1,7 +1,7 @@
-import { blobs } from './blobs/blobs.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { suggest } from '../../foundation/text/suggest.ts'
 import { bank } from './bank/bank.ts'
+import { blobs } from './blobs/blobs.ts'
 import { cache } from './cache/cache.ts'
 import { elections, locks, permits, remoteLocks } from './claims/claims.ts'
 import { contention } from './contention/contention.ts'

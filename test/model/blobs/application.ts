@@ -24,7 +24,13 @@ function create(world: World, drawn: Setup): Application<Operation> {
     if (worker.state !== 'up') return
     const id = history.puts.length
     const content = Buffer.concat(asked.pieces.map((byte) => Buffer.alloc(PIECE_BYTES, byte)))
-    const call: Put = { ...asked, content, startMs: Date.now(), from: world.log(`put ${id} starts`), to: Infinity }
+    const call: Put = {
+      ...asked,
+      content,
+      startMs: Date.now(),
+      from: world.log(`put ${id} starts`),
+      to: Infinity,
+    }
     history.puts.push(call)
     uploading.add(call)
     worker.onExit.add(() => uploading.delete(call))
@@ -40,10 +46,21 @@ function create(world: World, drawn: Setup): Application<Operation> {
     worker.dure
       .blobs('files', drawn)
       .put(asked.key, source(), { ...asked.options, metadata: id })
-      .then(() => end('stored'), (error: DureError) => end(error.code ?? `${error}`))
+      .then(
+        () => end('stored'),
+        (error: DureError) => end(error.code ?? `${error}`),
+      )
   }
 
-  async function read({ key, start, pauseMs }: { key: string; start: number; pauseMs: number }): Promise<void> {
+  async function read({
+    key,
+    start,
+    pauseMs,
+  }: {
+    key: string
+    start: number
+    pauseMs: number
+  }): Promise<void> {
     const [from, startMs] = [world.log(`get ${key}`), Date.now()]
     const blob = await files.get(key)
     const found = blob?.metadata
@@ -79,7 +96,8 @@ function create(world: World, drawn: Setup): Application<Operation> {
     async check() {
       if (world.environment.isVirtual) {
         const rows = world.observer.keyspace('dure-blobs-files', { codec: bytesCodec })
-        for await (const { value } of rows.list({ prefix: 'chunk/' })) history.surplusBytes += value.length - HEADER_BYTES
+        for await (const { value } of rows.list({ prefix: 'chunk/' }))
+          history.surplusBytes += value.length - HEADER_BYTES
         for await (const { sizeBytes } of files.list()) history.surplusBytes -= sizeBytes
       }
       verify(guarantees, history)

@@ -40,14 +40,21 @@ export const guarantees: Guarantees<History> = {
     for (const { key, from, to, found, atMs } of reads) {
       const candidates = puts.filter((put) => put.key === key && !hasFailed(put))
       const removals = [{ from: 0, to: 0 }, ...deletions.filter((deletion) => deletion.key === key)]
-      const expired = candidates.filter(({ startMs, options }) => startMs + (options.ttlMs ?? Infinity) <= atMs)
-      const causes = found === undefined ? [...removals, ...expired] : candidates.filter((put) => put === puts[found])
+      const expired = candidates.filter(
+        ({ startMs, options }) => startMs + (options.ttlMs ?? Infinity) <= atMs,
+      )
+      const causes =
+        found === undefined ? [...removals, ...expired] : candidates.filter((put) => put === puts[found])
       const before = [...candidates, ...removals].filter((write) => write.to < from)
       if (!causes.some((cause) => cause.from < to && before.every((write) => write.from <= cause.to)))
         yield `the get of ${key} in line ${from} found put ${found}`
     }
   },
-  *'a reader gets the bytes of its version, at least during the grace period'({ puts, reads, graceMs = 60_000 }) {
+  *'a reader gets the bytes of its version, at least during the grace period'({
+    puts,
+    reads,
+    graceMs = 60_000,
+  }) {
     for (const { found, outcome, start, tookMs } of reads) {
       if (found === undefined || (outcome === 'snapshot-expired' && tookMs! >= graceMs)) continue
       if (typeof outcome === 'string') yield `reading put ${found} failed after ${tookMs} ms: ${outcome}`
@@ -57,7 +64,9 @@ export const guarantees: Guarantees<History> = {
   *'a put fails only with its source, after a stall, or when it is resumed'({ puts, resumeMs = 3_600_000 }) {
     for (const [id, put] of puts.entries()) {
       const { key, from, to, outcome, end } = put
-      const rivals = puts.filter((other) => other !== put && other.key === key && other.from < to && other.to > from)
+      const rivals = puts.filter(
+        (other) => other !== put && other.key === key && other.from < to && other.to > from,
+      )
       const mayBeLost = end.pauseMs >= resumeMs || rivals.some(({ options }) => options.resume)
       const allowed = [undefined, end.throws ? 'source' : 'stored', mayBeLost && 'lease-lost']
       if (!allowed.includes(outcome)) yield `put ${id} ended as ${outcome}`

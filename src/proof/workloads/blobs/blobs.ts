@@ -16,7 +16,10 @@ export const blobs: Workload = {
   plan: (options) => ({
     ...register.plan(options),
     open(context) {
-      const files = new Blobs(context, `${options.prefix.replaceAll('/', '-')}files`, { graceMs: 0, resumeMs: 500 })
+      const files = new Blobs(context, `${options.prefix.replaceAll('/', '-')}files`, {
+        graceMs: 0,
+        resumeMs: 500,
+      })
       return {
         async invoke({ f, key, value }, { timeoutMs }) {
           if (f === 'read') return ok(await read(files, `${key}`, timeoutMs))

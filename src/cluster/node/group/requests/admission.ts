@@ -1,6 +1,6 @@
 import { textAfter } from '../../../../foundation/bytes.ts'
-import { BLOB_KEYSPACE_PREFIX } from '../../../../ports/key-value/blob-keys.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { BLOB_KEYSPACE_PREFIX } from '../../../../ports/key-value/blob-keys.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { Command } from '../../../wire/command/command.ts'
@@ -74,7 +74,10 @@ export class Admission {
     const command = decodeCommand(bytes)
     if (command.kind !== 'commit') return
     if (command.operations.some(({ key }) => textAfter(BLOB_KEYSPACE_PREFIX, key) !== undefined))
-      throw new DureError('disk', `the disk is nearly full, and blobs must leave ${RESERVE_MIB} MiB free: delete blobs, or add space`)
+      throw new DureError(
+        'disk',
+        `the disk is nearly full, and blobs must leave ${RESERVE_MIB} MiB free: delete blobs, or add space`,
+      )
   }
 
   #enqueue(bytes: Uint8Array, request: OpenRequest): void {

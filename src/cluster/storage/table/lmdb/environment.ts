@@ -63,7 +63,10 @@ export function openEnvironment(directory: string): Database {
   }
 }
 
-type PageCounts = Record<'pageSize' | 'lastPageNumber' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>
+type PageCounts = Record<
+  'pageSize' | 'lastPageNumber' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
+  number
+>
 
 /** The free space of the disk and of the database file. The latter counts for at most half, because logs cannot use it. */
 export function freeBytes(database: Database, directory: string): number {
