@@ -35,6 +35,10 @@ test.for(['express', 'fastify', 'hono'])(
   },
 )
 
+test('any PGlite is a valid peer, because npm would otherwise refuse to install Dure beside it', async () => {
+  expect(JSON.parse(await readPage('package.json')).peerDependencies['@electric-sql/pglite']).toBe('*')
+})
+
 test.for(['express', 'fastify', 'hono'])('the matrix uses every export of dure/%s', async (name) => {
   const namesIn = (source: string, lists: RegExp): string[] =>
     [...source.matchAll(lists)].flatMap(([, list]) => list!.match(/\b(?!type\b)\w+/g)!).sort()
