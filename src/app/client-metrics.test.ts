@@ -61,3 +61,18 @@ test('an aborted call rejects, and does not report an outage', () =>
       code: 'aborted',
     })
   }))
+
+test('200 queues are reported in time when each scan takes 10 ms, and no series is repeated', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const { dure, store } = start()
+    for (let i = 0; i < 200; i++) await dure.queue(`q${i}`).add(1)
+    for (let i = 0; i < 2; i++) await dure.topic('orders').subscribe('mail', () => undefined)
+    const range = store.range.bind(store)
+    vi.spyOn(store, 'range').mockImplementation(async function* (keys, options) {
+      await sleep(runtime, 10, options?.signal)
+      yield* range(keys, options)
+    } as typeof range)
+    const metrics = await dure.metrics()
+    expect(metrics.match(/^dure_queue_dead_letters/gm)).toHaveLength(200)
+    expect(metrics.match(/^dure_group_member_share/gm)).toHaveLength(1)
+  }))

@@ -46,12 +46,15 @@ function toMetrics(sample: GroupSample, nowMs: number): Metric[] {
     gauge('dure_group_lag_events', LAG, events, labels),
     gauge('dure_group_lag_seconds', AGE, Math.max(0, nowMs - oldestAtMs) / 1_000, labels),
   ]
+  // Two members in one process have the same name, and a scrape must not repeat a series.
+  const shares = new Map<string, number>()
+  for (const { name, share } of processes) shares.set(name, (shares.get(name) ?? 0) + share)
   return [
     // Omit the consumer lag of a topic in Kafka. The store does not have it, and reporting 0 would hide a backlog.
     ...(sample.isExternal ? [] : lag),
     gauge('dure_group_dead_letters', DEAD_LETTERS, deadLetters, labels),
     gauge('dure_group_members', MEMBERS, members, labels),
-    ...processes.map(({ name, share }) =>
+    ...[...shares].map(([name, share]) =>
       gauge('dure_group_member_share', SHARE, share, { ...labels, member: name }),
     ),
   ]

@@ -207,16 +207,11 @@ export async function sampleQueues(
   const names: string[] = []
   for await (const name of queueNames(context.store, options)) if (names.push(name) === queuesMax) break
   const budget = new RowBudget(rowsMax, names.length)
-  const queues: QueueSummary[] = []
-  for (const name of names) {
-    const counts = await countJobs(context, name, options, {
-      ...perQueue,
-      limit: budget.next(perQueue.limit),
-    })
+  return budget.map(names, perQueue.limit, async (name, limit) => {
+    const counts = await countJobs(context, name, options, { ...perQueue, limit })
     budget.spend(counts.waiting + counts.delayed + counts.running + counts.failed)
-    queues.push({ name, ...counts })
-  }
-  return queues
+    return { name, ...counts }
+  })
 }
 
 const ACTIVITY_KEYS = 10

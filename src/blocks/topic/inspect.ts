@@ -161,9 +161,7 @@ export async function sampleGroups(
       if (groups.push({ rows, extent }) === groupsMax) break
   }
   const budget = new RowBudget(rowsMax, groups.length)
-  const samples: GroupSample[] = []
-  for (const { rows, extent } of groups) {
-    const max = budget.next(rowsPerGroupMax)
+  return budget.map(groups, rowsPerGroupMax, async ({ rows, extent }, max) => {
     const state = await groupState(store, log, rows, extent, {
       ...options,
       deadLettersMax: max,
@@ -172,9 +170,8 @@ export async function sampleGroups(
     budget.spend(state.deadLetters)
     const { value } = await store.get(rows.position(0), options)
     const isExternal = value !== undefined && positionFromText(text(value)).length > extent.end.length
-    samples.push({ ...state, topic: rows.topic, isExternal })
-  }
-  return samples
+    return { ...state, topic: rows.topic, isExternal }
+  })
 }
 
 /**
