@@ -297,3 +297,22 @@ test('a missing or wrong option sql is explained', async () => {
   for (const sql of [{}, () => ({})])
     await expect(testDure({ sql } as never)).rejects.toThrow('() => new PGlite()')
 })
+
+test('the settings of a migration end with it, and those that a function makes last for its transaction', () =>
+  billing({
+    setup: (sql) =>
+      sql.query(`select set_config('search_path', '', false);
+        create function public.set_tenant(id text) returns text return set_config('app.tenant', id, true);
+        comment on function public.set_tenant is 'a string may say: copy from stdin'`),
+    app: (dure) => bills(dure).add(1),
+    run: (dure) =>
+      Promise.all(
+        ['a', 'b'].map((tenant) =>
+          drizzle(dure.sql).transaction(async (tx) => {
+            await tx.execute(`select set_tenant('${tenant}')`)
+            return (await tx.execute("select current_setting('app.tenant') as id")).rows[0]!.id
+          }),
+        ),
+      ),
+    check: (_dure, _world, tenants) => expect(tenants).toEqual(['a', 'b']),
+  }))

@@ -133,6 +133,8 @@ class ScenarioRun<World, Result> {
     this.#processes.set(process, '')
     const setupSql = sql && new ProcessPool(sql, clock, process)
     this.#outside = await setup(setupSql?.pool as SqlPool)
+    // On a server, a migration's settings end with its connection. The output of pg_dump empties search_path.
+    sql?.database.run('reset all')
     if (setupSql !== undefined)
       setupSql.refusal = 'the pool of setup was used after setup, but it gets no faults: use dure.sql'
     for (const name of Object.keys(this.#apps)) this.#start(name)

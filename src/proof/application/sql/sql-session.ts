@@ -6,7 +6,7 @@ import { beginVirtualWait } from '../running-code.ts'
 import { AttachedWrites } from './attached-writes.ts'
 import type { Statement } from './memory-socket.ts'
 import { errorReply, type Reply } from './messages.ts'
-import type { TestDatabase } from './test-database.ts'
+import { FIRST_USER_OID, type TestDatabase } from './test-database.ts'
 
 /** How long, in virtual time, a statement waits for a transaction that sends nothing. */
 const WAIT_MS_MAX = 60_000
@@ -17,6 +17,8 @@ const BLOCKING = /^listen\b|\bcopy\b[^;]*\bfrom\s+stdin\b|\bpg_sleep\w*\s*\(/i
 /** This changes whenever a transaction that has written ends. */
 const NEXT_XID = 'select pg_snapshot_xmax(pg_current_snapshot())'
 const HOLDS_NOTHING = `select pg_current_xact_id_if_assigned() is null and not exists (select from pg_locks where locktype = 'advisory')`
+/** The application's functions that may change a setting, such as the tenant for row-level security. */
+const VOLATILE_FUNCTIONS = `select string_agg(lower(proname), ' ') from pg_proc where oid >= ${FIRST_USER_OID} and provolatile = 'v'`
 /** The command tags of statements that a transaction can run and still yield the session. */
 const TAGS = {
   setting: /^(BEGIN|START TRANSACTION|SET|SAVEPOINT|RELEASE)$/,
@@ -74,7 +76,18 @@ export class SqlSession {
     const { database } = this
     if (this.#open?.settings === undefined) return false
     if (database.run('show transaction_isolation') !== 'read committed') return false
-    return database.run(HOLDS_NOTHING) === 't'
+    if (database.run(HOLDS_NOTHING) !== 't') return false
+    const called = this.#open.statements
+      .join()
+      .toLowerCase()
+      .match(/\w+(?="?\s*\()/g)
+    return (
+      called === null ||
+      !database
+        .run(VOLATILE_FUNCTIONS)!
+        .split(' ')
+        .some((name) => called.includes(name))
+    )
   }
 
   isHeldBy(connection: Connection): boolean {
@@ -108,7 +121,8 @@ export class SqlSession {
     }
     if (this.#isClosed || connection.isClosed)
       return errorReply('08003', 'the test has ended: await each query')
-    if (!statement.isPartial && !BLOCKING.test(statement.text)) return this.#run(connection, statement)
+    const withoutStrings = statement.text.replace(/'[^']*'/g, '')
+    if (!statement.isPartial && !BLOCKING.test(withoutStrings)) return this.#run(connection, statement)
     this.#rollBack()
     connection.transaction = undefined
     return this.refuse(

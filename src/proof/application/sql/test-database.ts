@@ -9,7 +9,7 @@ import type { OpenPGlite, PGliteDatabase, SqlPool } from './sql-types.ts'
 
 const ADVICE = 'pass () => new PGlite(), with @electric-sql/pglite 0.6'
 /** Objects that `initdb` did not create have this OID or a higher one. */
-const FIRST_USER_OID = 16_384
+export const FIRST_USER_OID = 16_384
 
 /** `attach` lists a write in a setting that is local to the transaction, so that a rollback to a savepoint removes it. */
 const INSTALL_SQL = `
@@ -62,7 +62,10 @@ export class TestDatabase {
     })
     const pglite = await sql()
     if (typeof pglite?.execProtocolRawStream !== 'function')
-      refuseArgument(`sql returned ${described(pglite)}`, ADVICE)
+      refuseArgument(
+        `sql returned ${pglite?.waitReady === undefined ? described(pglite) : 'a PGlite that is too old'}`,
+        ADVICE,
+      )
     if (pglite.closed || pglite.query === refuseDirectUse)
       refuseArgument('sql returned a PGlite that is closed or in use', 'return a new one, or a clone')
     await pglite.waitReady
