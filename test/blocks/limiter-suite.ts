@@ -107,11 +107,12 @@ export function limiterSuite(clients: () => readonly [Dure, Dure]): void {
     await using _worker = await queue.work(() => 'ran', {
       limiter,
       cost: (data) => data!.tokens!,
-      backoffMs: 3_600_000,
+      attempts: 1,
+      outageMs: 0,
     })
     expect(await Promise.all(jobs.map((job) => job.result().catch(String)))).toEqual(
-      ['is 11, which can never fit', 'is -1', 'is 0.5', 'is undefined', 'cannot be computed', 'ran'].map(
-        (part) => expect.stringContaining(part),
+      ['is 11, which can never fit', 'is -1', 'is 0.5', 'is undefined', 'TypeError', 'ran'].map((part) =>
+        expect.stringContaining(part),
       ),
     )
     expect(await queue.count()).toMatchObject({ failed: 5 })

@@ -11,6 +11,10 @@ export const KEY_CHARACTERS_MAX = 256
 export interface Waiter {
   readonly worker: number
   readonly untilMs: number
+  /** The cost of its first job. */
+  readonly cost: number
+  /** The rate gate that this job waits for, if its cost fits. */
+  readonly gate?: string | undefined
 }
 
 interface KeyState {
@@ -40,7 +44,7 @@ export const decodeUsageRow = (key: Uint8Array, value: Uint8Array): UsageRow =>
     key,
     value,
     ({ count, perMs, usage, waiters = [] }) =>
-      waiters.every(({ untilMs }) => Number.isFinite(untilMs)) &&
+      waiters.every(({ untilMs, cost }) => Number.isFinite(untilMs + cost)) &&
       Number.isFinite(count + perMs) &&
       usage.every(([atMs, units]) => Number.isFinite(atMs + units)),
   )
@@ -54,5 +58,10 @@ export const encodeUsage = (
   nowMs: number,
 ): { readonly value: Uint8Array; readonly ttlMs: number } => ({
   value: utf8(JSON.stringify({ count: rate.count, perMs: rate.perMs, usage, waiters } satisfies UsageRow)),
-  ttlMs: ttlOf(usage, rate, nowMs, waiters?.at(-1)?.untilMs),
+  ttlMs: ttlOf(
+    usage,
+    rate,
+    nowMs,
+    waiters?.reduce((last, { untilMs }) => Math.max(last, untilMs), nowMs),
+  ),
 })

@@ -62,7 +62,7 @@ export interface WorkOptions<Data = unknown> {
   readonly perSecond?: number
   /** A quota, such as tokens per minute. Each attempt waits until it can take its `cost` from the limiter's key `jobs`. */
   readonly limiter?: Limiter | undefined
-  /** Returns a job's units, an integer from 0 to the limiter's `count` (default 1). Otherwise the job is dead-lettered. */
+  /** Returns a job's units, an integer from 0 to the limiter's `count` (default 1). If it throws, the attempt fails. */
   readonly cost?: ((data: Data) => number | Promise<number>) | undefined
   /** Called for each failed attempt. It may return `retry` (the default), `dead-letter`, `skip`, `{ retryInMs }` or `{ snoozeMs }`. */
   readonly onError?:

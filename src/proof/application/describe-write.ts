@@ -117,5 +117,6 @@ export function describeHandler({ name, attributes = {} }: SpanDescriptor): stri
   if (step !== undefined) return `${verb === 'undo' ? 'the compensation of ' : ''}step "${step}"`
   const group = attributes['messaging.consumer.group.name']
   if (group !== undefined) return `the handler of consumer group ${group}`
+  if (verb === 'cost') return `the cost function of ${subject}`
   return verb === 'run' ? `schedule ${subject}` : `the handler of ${subject}`
 }

@@ -127,3 +127,105 @@ test("invalid options are refused, and BullMQ's limiter is ignored with advice",
     await work(dure, { limiter: { max: 1, duration: 1 } as never, cost: undefined })
     expect(logger.events()).toEqual(['unknown-option'])
   }))
+
+test.for(['key', 'queue'])(
+  'small jobs of another %s use the units that large jobs leave, and do not delay them',
+  (scope) =>
+    inVirtualTime(async (processes) => {
+      const { costs, work } = quotaOf(processes)
+      const { dure } = processes.start()
+      const large = dure.queue<number>('q', { key: String, perKey: { concurrency: 2 } })
+      const small = scope === 'key' ? large : dure.queue<number>('small')
+      await large.addMany(Array(10).fill(60))
+      for (const queue of new Set([large, small])) await work(dure, { concurrency: 5 }, queue)
+      await processes.sleep(1_000)
+      await small.addMany(Array(20).fill(10))
+      await processes.sleep(2 * RATE.perMs + 2_000)
+      expect(costs()).toEqual(Array(3).fill([60, 10, 10, 10, 10]).flat())
+    }),
+)
+
+test('a raised count takes effect at once, although the previous worker died while it waited', () =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    for (const count of [100, 200]) {
+      const { dure, kill } = processes.start()
+      await dure.queue('q').addMany(count === 100 ? [100, 5] : [6])
+      await work(dure, { limiter: dure.limiter('daily', { count, perMs: 86_400_000 }) })
+      await processes.sleep(30_000)
+      kill()
+    }
+    expect(costs()).toEqual([100, 6, 5])
+  }))
+
+test.for([
+  ['throws', (): Promise<number> => Promise.reject(new Error('503')), [1]],
+  ['hangs', () => new Promise<number>(() => {}), [1]],
+  ['is invalid', () => Number.NaN, [1]],
+  ['can never fit', (): number => 101, []],
+] as const)('only a cost that can never fit is not retried: one that %s', ([, first, ran]) =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    let calls = 0
+    await work(dure, { attempts: 2, cost: () => (calls++ === 0 ? first() : 1) })
+    await dure.queue('q').add(1)
+    await processes.sleep(5_000)
+    expect(costs()).toEqual(ran)
+  }),
+)
+
+test("a worker without the limiter's role leaves its jobs to others, and is unhealthy until it gets the role", () =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const { dure, store } = processes.start()
+    const commit = store.commit.bind(store)
+    const refusing = vi.spyOn(store, 'commit').mockImplementation(async (transaction, options) => {
+      if (
+        transaction.comparisons?.some((each) => 'key' in each && Buffer.from(each.key).includes('+limiter'))
+      )
+        throw new DureError('forbidden', 'no role')
+      return commit(transaction, options)
+    })
+    await dure.queue('q').addMany([1, 2])
+    await work(dure)
+    await processes.sleep(1_000)
+    const other = await work(processes.start().dure)
+    await processes.sleep(120_000)
+    expect([costs(), (await dure.health()).isHealthy]).toEqual([[1, 2], false])
+    await other.close()
+    refusing.mockRestore()
+    await dure.queue('q').add(3)
+    await processes.sleep(120_000)
+    expect([costs(), (await dure.health()).isHealthy]).toEqual([[1, 2, 3], true])
+  }))
+
+test('a worker warns once the waiting jobs of one key fill its slots', () =>
+  inVirtualTime(async (processes) => {
+    const logger = recordingLogger()
+    const { dure } = processes.start({ logger })
+    await quotaOf(processes).work(dure, { concurrency: 3 })
+    for (const events of [[], ['slots-filled']]) {
+      await dure.queue('q').addMany([60, 60, 60], { key: 'acme' })
+      await processes.sleep(1_000)
+      expect(logger.events()).toEqual(events)
+    }
+  }))
+
+test('a waiting job of a distant worker is not starved by a nearer one that shares its perSecond', () =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const [far, near] = [processes.start(), processes.start()]
+    const commit = far.store.commit.bind(far.store)
+    vi.spyOn(far.store, 'commit').mockImplementation(async (...request) => {
+      await processes.sleep(20)
+      return commit(...request)
+    })
+    await near.dure.limiter('tokens', RATE).take('jobs', { cost: 100 })
+    await near.dure.queue('q').addMany([2, ...Array(40).fill(1)], { key: 'a' })
+    await work(far.dure, { perSecond: 1 })
+    await processes.sleep(500)
+    await work(near.dure, { perSecond: 1, concurrency: 3 })
+    await processes.sleep(RATE.perMs + 10_000)
+    expect(costs().slice(0, 3)).toContain(2)
+  }))

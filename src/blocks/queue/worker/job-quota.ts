@@ -1,9 +1,11 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { internal } from '../../../foundation/internal.ts'
 import { described } from '../../../foundation/text/described.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import { inSpanOf } from '../../../tracing/in-span.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { unlessAborted } from '../../core/block-context.ts'
-import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
 import type { ClaimLoop } from '../claim/claim-loop.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import type { Completion } from '../claim/job-completer.ts'
@@ -18,11 +20,17 @@ import type { RunningJobs } from './running-jobs.ts'
 
 type Definition<Data> = QueueReader<Data> & { readonly options: WorkOptions<Data> }
 
+/** Why a job has no valid cost. Its attempt fails with this error, without a call of the handler. */
+export interface Refusal {
+  readonly error: unknown
+  /** Whether the job is dead-lettered without a retry. */
+  readonly isFinal?: boolean
+}
+
 interface Admission {
   /** The job, with its current fencing token. */
   readonly job: ClaimedJob
-  /** Why the job has no valid cost. */
-  readonly refusal?: DureError
+  readonly refusal?: Refusal
   /** The writes that end the claim, if the job must not start. */
   readonly dismissal?: Completion
 }
@@ -42,7 +50,7 @@ export class JobQuota<Data> {
     const reporting = { where: `queue ${queue}`, parent: loop.background, onTrouble }
     const task = new BackgroundTask(context, { ...reporting, action: `use the limiter ${limiter!.name}` })
     const quota = limiter![internal]
-    this.line = new QuotaLine({ context, queue, quota, perSecond, task, closing: loop.closing })
+    this.line = new QuotaLine({ context, queue, quota, perSecond, task, loop })
     this.#definition = definition
     this.#loop = loop
     this.#running = running
@@ -78,13 +86,17 @@ export class JobQuota<Data> {
     const requeue = (): Admission => ({ job, dismissal: { operations: unclaim(queue, claimed) } })
     watch()
     try {
-      // Only the signal rejects.
-      const cost = await unlessAborted(this.#costOf(claimed), signal).catch(() => undefined)
-      if (cost === undefined || signal.aborted) return requeue()
-      if (cost instanceof DureError) return { job, refusal: cost }
-      using _hold = this.#loop.hold()
+      const cost = await this.#costOf(claimed, signal).catch((error: unknown): Refusal => ({ error }))
+      if (signal.aborted) return requeue()
+      if (typeof cost !== 'number') return { job, refusal: cost }
+      // The next job of another key may fit, but jobs without a key would only wait behind this one.
+      using _hold = claimed.group === undefined ? this.#loop.hold() : undefined
       let marking: Promise<void> | undefined
-      const onWait = (): void => void (marking ??= mark('waiting'))
+      const onWait = (): void => {
+        if (marking !== undefined) return
+        marking = mark('waiting')
+        this.#warnIfFilledBy(claimed.group)
+      }
       const verdict = await this.line.enter({ job: unstarted, cost, onWait }, signal)
       await marking
       if (verdict === 'expire') return { job, dismissal: expiryOf(this.#definition, unstarted) }
@@ -97,22 +109,35 @@ export class JobQuota<Data> {
     }
   }
 
-  async #costOf({ id, data }: ClaimedJob): Promise<number | DureError> {
-    const { read, options } = this.#definition
-    const { name, [internal]: quota } = options.limiter!
-    const { count } = quota.rate
-    const refusal = (problem: string, cause?: unknown): DureError =>
-      new DureError('invalid', `the cost of job ${id} ${problem}`, { cause })
-    try {
-      const cost = options.cost ? await options.cost(await read(data)) : 1
-      if (!Number.isInteger(cost) || cost < 0)
-        return refusal(`is ${described(cost)}: cost must return an integer from 0`)
-      if (cost <= count) return cost
-      return refusal(
-        `is ${cost}, which can never fit into the count of ${count} of the limiter ${name}: split the job, or raise count`,
-      )
-    } catch (error) {
-      return refusal(`cannot be computed: ${errorText(error)}`, error)
-    }
+  #warnIfFilledBy(key: string | undefined): void {
+    const { context, queue, options } = this.#definition
+    if (key === undefined || this.line.countOf(key) < Math.max(2, options.concurrency ?? 1)) return
+    const where = `queue ${queue}`
+    logOf(context).warnOnce(
+      { event: 'slots-filled', where },
+      `${where}: the jobs of one key fill all slots while they wait for the limiter, which delays other keys: set perKey.concurrency below concurrency`,
+    )
+  }
+
+  async #costOf({ id, data, trace }: ClaimedJob, signal: AbortSignal): Promise<number | Refusal> {
+    const { context, queue, read, options } = this.#definition
+    const { limiter, cost: compute, timeoutMs } = options
+    if (compute === undefined) return 1
+    const { count } = limiter![internal].rate
+    const invalid = (problem: string) => new DureError('invalid', `the cost of job ${id} ${problem}`)
+    const span = { name: `cost ${queue}` }
+    let timer: Timer | undefined
+    const computing = new Promise<number>((resolve, reject) => {
+      const expire = (): void =>
+        reject(new DureError('timeout', `cost did not return within the timeoutMs of ${timeoutMs} ms`))
+      if (timeoutMs !== undefined) timer = context.runtime.timer(timeoutMs, expire)
+      inSpanOf(context, trace, span, async () => compute(await read(data))).then(resolve, reject)
+    })
+    const cost = await unlessAborted(computing, signal).finally(() => timer?.cancel())
+    if (!Number.isInteger(cost) || cost < 0)
+      throw invalid(`is ${described(cost)}: cost must return an integer from 0`)
+    if (cost <= count) return cost
+    const problem = `is ${cost}, which can never fit into the count of ${count} of the limiter ${limiter!.name}: split the job, or raise count`
+    return { error: invalid(problem), isFinal: true }
   }
 }

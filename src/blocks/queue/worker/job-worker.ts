@@ -49,7 +49,7 @@ import { scheduledQueue } from '../scheduled-queue.ts'
 import type { BatchCollector } from './batch-collector.ts'
 import { type FailureRules, failureCompletion, isSnooze, reportJob, Snooze, Unclaim } from './job-failures.ts'
 import { ProgressWriter } from './job-progress.ts'
-import { JobQuota } from './job-quota.ts'
+import { JobQuota, type Refusal } from './job-quota.ts'
 import { type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
@@ -73,8 +73,7 @@ type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 interface Attempt extends RunningJob {
   readonly run: HandlerRun
   readonly claimed: ClaimedJob
-  /** Set if the job has no valid cost. It then fails without a call of its handler. */
-  readonly refusal: DureError | undefined
+  readonly refusal: Refusal | undefined
   confirmed?: Confirmed | undefined
   progress?: ProgressWriter
   hasEnded?: boolean
@@ -173,7 +172,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     return deadLetterMalformed(this.#definition, rows, this.#definition.options.onTrouble)
   }
 
-  async #attempt(claimed: ClaimedJob, slot: Slot, refusal?: DureError): Promise<void> {
+  async #attempt(claimed: ClaimedJob, slot: Slot, refusal?: Refusal): Promise<void> {
     const { queue, read, options } = this.#definition
     const run = new HandlerRun(this.#context, this.#where, claimed.lease.signal)
     const attempt: Attempt = { claimed, run, refusal }
@@ -189,7 +188,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
         job.data = await read(claimed.data)
         // The attempt may have been cancelled or released while an asynchronous schema was reading its data.
         if (attempt.ended !== undefined) throw attempt.ended.reason
-        if (refusal !== undefined) throw refusal
+        if (refusal !== undefined) throw refusal.error
         return await this.#callHandler(attempt, job, slot)
       })
       if (attempt.snooze !== undefined && !attempt.confirmed) throw attempt.snooze
@@ -331,7 +330,8 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
     }
     const requested =
       attempt.snooze ?? (error instanceof Snooze ? error : await this.#policy.requestedAction(error, job))
-    const action = attempt.refusal && error === attempt.refusal && requested !== 'skip' ? 'fail' : requested
+    const action =
+      attempt.refusal?.isFinal && error === attempt.refusal.error && requested !== 'skip' ? 'fail' : requested
     return !attempt.confirmed && failureCompletion(this.#failureRules, claimed, error, action)
   }
 

@@ -2,14 +2,17 @@ import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { pause } from '../../core/block-context.ts'
+import { isTransient } from '../../core/classify-error.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import { type Quota, QuotaTurn } from '../../limiter/quota-turn.ts'
+import type { ClaimLoop } from '../claim/claim-loop.ts'
 import { isExpired, type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
+import { hashOf } from '../keys/group-rows.ts'
 import { readStartGates } from './start-gates.ts'
 
-/** Few enough for the gates of their keys to fit into one commit. */
-const JOBS_PER_COMMIT = 32
+/** Few enough for their gates to fit into one commit. */
+const KEYS_PER_COMMIT = 32
 const POLL_MS = 60_000
 /** A job that its key's rate limit delays for longer returns to the queue, so that it does not block other keys. */
 const KEY_WAIT_MS_MAX = 1_000
@@ -28,10 +31,10 @@ interface Options extends QueueRef {
   readonly quota: Quota
   readonly perSecond: number | undefined
   readonly task: BackgroundTask
-  readonly closing: AbortSignal
+  readonly loop: Pick<ClaimLoop, 'closing' | 'hold'>
 }
 
-/** The claimed jobs of one worker that need units of a limiter. They get them in order. */
+/** The claimed jobs of one worker that need units of a limiter. Those of one key get them in order. */
 export class QuotaLine {
   /** Resolves when the line is empty, and the worker is no longer among the limiter's waiters. */
   serving: Promise<unknown> | undefined
@@ -40,6 +43,8 @@ export class QuotaLine {
   readonly #entries = new Map<Entry, (verdict: Verdict) => void>()
   #changed = new AbortController()
   #isWaiting = false
+  /** Stops the worker from claiming after a permanent error, such as a missing role. */
+  #hold: Disposable | undefined
 
   constructor(options: Options) {
     this.#options = options
@@ -62,17 +67,28 @@ export class QuotaLine {
     })
   }
 
+  countOf(key: string): number {
+    return [...this.#entries.keys()].filter(({ job }) => job.group === key).length
+  }
+
   async #serve(): Promise<void> {
-    const { context, task, closing } = this.#options
+    const { context, task, loop } = this.#options
+    const { closing } = loop
     await afterMicrotasks(context.runtime)
     while (this.#entries.size > 0 || this.#isWaiting) {
       try {
         await this.#round()
         task.succeeded()
+        this.#hold?.[Symbol.dispose]()
+        this.#hold = undefined
       } catch (error) {
         // If the worker cannot withdraw from the waiters, its position expires.
         if (closing.aborted) break
         this.#isWaiting = true
+        if (!isTransient(error)) {
+          this.#hold ??= loop.hold()
+          for (const leave of this.#entries.values()) leave('requeue')
+        }
         for (const { onWait } of this.#entries.keys()) onWait()
         await pause(context.runtime, task.failed(error), closing)
       }
@@ -82,18 +98,16 @@ export class QuotaLine {
 
   /** Starts the first jobs that fit, in one commit. If there is nothing to write, waits until that may have changed. */
   async #round(): Promise<void> {
-    const { context, queue, quota } = this.#options
+    const { context, queue, quota, perSecond } = this.#options
     const { store, runtime } = context
     const { signal } = (this.#changed = new AbortController())
     const from = this.#isWaiting ? await store.cursor() : undefined
-    const first = [...this.#entries.keys()].slice(0, JOBS_PER_COMMIT)
+    const entries = [...this.#entries.keys()]
+    const jobKeys = [...new Set(entries.map(({ job }) => job.group))].slice(0, KEYS_PER_COMMIT)
     const keys = [quota.key, rowKey(queue, 'halt')]
     const [[usage, halt], gates] = await Promise.all([
       getMany(store, keys),
-      readStartGates(
-        this.#options,
-        first.map(({ job }) => job.group),
-      ),
+      readStartGates(this.#options, jobKeys),
     ])
     const nowMs = runtime.clock.wallMs()
     for (const [{ job }, leave] of this.#entries) {
@@ -102,19 +116,29 @@ export class QuotaLine {
     }
     const turn = new QuotaTurn(quota, this.#worker, usage!.value)
     const starting: Entry[] = []
-    let waitMs = 0
-    for (const entry of first.filter((each) => this.#entries.has(each))) {
+    const waits = new Map<StoredJob['group'], number>()
+    for (const entry of entries) {
       const { job, cost } = entry
-      if ((waitMs = turn.waitMs(cost) || gates.queueWaitMs()) > 0) break
-      if (gates.keyWaitMs(job.group) > KEY_WAIT_MS_MAX) {
+      if (!this.#entries.has(entry) || !jobKeys.includes(job.group) || waits.has(job.group)) continue
+      const gate = perSecond ? queue : `${queue} ${hashOf(job.group ?? '')}`
+      const unitsMs = turn.waitMs(cost)
+      const sharedMs = unitsMs || turn.gateWaitMs(gate) || gates.queueWaitMs()
+      const keyMs = gates.keyWaitMs(job.group)
+      if (sharedMs === 0 && keyMs > KEY_WAIT_MS_MAX) {
         this.#entries.get(entry)!('requeue')
         continue
       }
-      if ((waitMs = gates.keyWaitMs(job.group)) > 0) break
+      if (sharedMs > 0 || keyMs > 0) {
+        waits.set(job.group, sharedMs || keyMs)
+        turn.reserve(cost, unitsMs === 0 ? gate : undefined)
+        continue
+      }
       turn.take(cost)
       gates.take(job.group)
       starting.push(entry)
     }
+    // Only a write shows that a permanent error has ended, so the worker then joins the waiters briefly.
+    const waitMs = waits.size > 0 ? Math.min(...waits.values()) : this.#hold ? 1 : 0
     const operations = [...turn.end(waitMs), ...gates.operations()]
     const comparisons = [{ key: quota.key, version: usage!.version }, ...gates.comparisons]
     if (operations.length > 0 && !(await store.commit({ comparisons, operations })).committed) return
