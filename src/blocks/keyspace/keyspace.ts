@@ -195,6 +195,12 @@ export class Keyspace<Value, Indexes = any> {
         `the change is ${described(change)}: pass a function such as (count) => count.add(1)`,
       )
     }
+    if ((options as PutOptions | undefined)?.ttlMs !== undefined) {
+      throw new DureError(
+        'unsupported',
+        'update got ttlMs, but counters and sets cannot expire: omit it, or put values into a keyspace created with conflicts newest',
+      )
+    }
     if (this.#store.update === undefined) {
       throw new DureError(
         'unsupported',

@@ -134,3 +134,11 @@ test('a single node that has not raised its protocol version asks for a retry', 
     expect(putFor(cluster, n1, 1_000)).toMatchObject({ code: 'unavailable', retryable: true })
   overFeatures(seeds, strict, scenario, { nodes: 1, firstProtocolVersion: EXPIRY_VERSION - 1 })
 })
+
+test('an update refuses a TTL instead of ignoring it', async () => {
+  const dure = await new SimulatedTestCluster(3, 7).open()
+  await dure.createKeyspace('likes', { type: 'counter' })
+  const options = { timeoutMs: 5_000, ttlMs: 1_000 }
+  const updated = dure.keyspace('likes').update('a', (count) => count.add(1), options)
+  await expect(updated).rejects.toThrow('counters and sets cannot expire')
+})
