@@ -12,7 +12,7 @@ import { nextMoment } from '../queue/job-id.ts'
 import { type KeyOptions, keyOf, withKey } from '../queue/keys/key-limits.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Creation } from '../transaction/creations.ts'
-import type { Participant } from '../transaction/participant.ts'
+import type { OptionalWrites, Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
 import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
 import {
@@ -117,7 +117,15 @@ export function startOf(name: string, id: string, run: RunRecord, encoded: Uint8
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
     ...entries,
   ]
-  const optional = { operations: entries, instead: { kind: 'delete', key: sentinelKey(name) } } as const
+  const optional: OptionalWrites = {
+    operations: entries,
+    instead: { kind: 'delete', key: sentinelKey(name) },
+    // Without `indexedPhase`, the run counts as one that an earlier release started.
+    rewrite: () => [
+      put!,
+      { kind: 'put', key, value: utf8(JSON.stringify({ ...run, indexedPhase: undefined })) },
+    ],
+  }
   return { id, run: asIndexed(run), input: encoded, optional, unused: { key, version: absent }, operations }
 }
 

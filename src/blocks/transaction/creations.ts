@@ -88,10 +88,11 @@ export class Creations implements WriteSet {
 export function fittingOperations({ operations, optional }: Changes): Operation[] {
   if (optional === undefined || operations.length <= limits.commitOperationsMax) return operations
   const dropped = new Set(optional.flatMap((writes) => writes.operations))
-  return [
-    ...operations.filter((each) => !dropped.has(each)),
-    ...withoutRepeats(optional.map(({ instead }) => instead)),
-  ]
+  const required = operations.filter((each) => !dropped.has(each))
+  const replaced = [...required, ...withoutRepeats(optional.map(({ instead }) => instead))]
+  if (replaced.length <= limits.commitOperationsMax) return replaced
+  const rewritten = new Map(optional.map(({ rewrite }) => rewrite()))
+  return required.map((each) => rewritten.get(each) ?? each)
 }
 
 /**

@@ -64,6 +64,8 @@ export interface Changes {
 export interface OptionalWrites {
   readonly operations: readonly Operation[]
   readonly instead: Operation
+  /** If there is no room for `instead` either: the change to a required write that makes up for it. */
+  readonly rewrite: () => readonly [from: Operation, to: Operation]
 }
 
 /**
