@@ -211,3 +211,103 @@ test('confirmed effects happen once, wherever a repair crashes', { timeout: 120_
     },
   }),
 )
+
+test.for(['step', 'call', 'jobs'] as const)(
+  'a retry repeats each parallel %s that has failed by then, once',
+  async (kind) => {
+    await using dure = await open()
+    let calls = 0
+    let isFixed = false
+    const work = (n: number) => {
+      calls++
+      return isFixed ? n : bug()
+    }
+    const child = dure.saga('child', (steps, n: number) => steps.sleep('wait', n * 1_000).then(() => work(n)))
+    const queue = dure.queue<number, number>('q')
+    await child.work()
+    await queue.work(({ data }) => work(data), once)
+    const { run, result } = await held(dure, async (steps) => {
+      const branches = [1, 2, 3].map(async (n) => {
+        if (kind === 'call') return steps.call(`${n}`, child, n)
+        if (kind === 'jobs') return (await steps.jobs(`${n}`, queue, [n], { delayMs: n * 1_000 }))[0]
+        await steps.sleep(`wait ${n}`, n * 1_000)
+        return steps.step(`${n}`, () => work(n), once)
+      })
+      if (kind === 'step') await Promise.allSettled(branches)
+      return Promise.all(branches)
+    })
+    await run.retry()
+    await dure.advance(MINUTE)
+    expect(await run.state()).toMatchObject({ state: 'stuck' })
+    expect(calls).toBeLessThanOrEqual(6)
+    isFixed = true
+    await run.retry()
+    expect(await result()).toEqual([1, 2, 3])
+  },
+)
+
+test.for([false, true])(
+  'a retried run need not call the steps of its catch block (replayEachStep: %s)',
+  async (replayEachStep) => {
+    await using dure = await open()
+    const parse = failsOnce()
+    const rejected = new Error('rejected')
+    const body = async (steps: Steps) => {
+      try {
+        await steps.step('parse', parse, once)
+      } catch (error) {
+        await steps.step('notify', () => {})
+        throw error
+      }
+      throw rejected
+    }
+    const saga = dure.saga('s', body, { onError: (error) => (error === rejected ? 'undo' : 'stuck') })
+    await saga.work({ replayEachStep })
+    const run = await saga.start(null, { id: 'x' })
+    await dure.advance(MINUTE)
+    expect(await run.retry()).toBe(true)
+    await dure.advance(MINUTE)
+    expect(await run.state()).toMatchObject({ state: 'undone', error: 'rejected' })
+  },
+)
+
+test.for([
+  { state: 'done', options: {} },
+  { state: 'stuck', options: { undo: () => {} } },
+])(
+  '`from` needs a replay of the faulty results only to reach an undo: $state',
+  async ({ state, options }) => {
+    await using dure = await open()
+    const child = dure.saga('child', () => {})
+    const queue = dure.queue<number>('q')
+    await child.work()
+    await queue.work(() => {})
+    let format = 1
+    const publish = failsOnce()
+    const { run } = await held(dure, async (steps) => {
+      if ((await steps.step('split', () => format)) !== format) bug()
+      await steps.jobs('embed', queue, [1], options)
+      await steps.call('index', child, null)
+      await steps.step('publish', publish, once)
+    })
+    format = 2
+    await run.retry({ from: 'split' })
+    await dure.advance(MINUTE / 2)
+    expect(await run.state()).toMatchObject({ state })
+    expect(await child.get('x/index').state()).toMatchObject({ state: 'undone' })
+  },
+)
+
+test('a cancellation in a transaction does not reach a later restart', async () => {
+  await using dure = await open()
+  const step = failsOnce()
+  const saga = dure.saga('s', (steps) => steps.step('a', step, once))
+  const worker = await saga.work()
+  const run = await saga.start(null, { id: 'x' })
+  await expect(run.result()).rejects.toMatchObject({ code: 'undone' })
+  await worker.close()
+  await dure.transact((tx) => run.cancel('too late', { tx }))
+  await run.restart()
+  await saga.work()
+  expect(await run.result()).toBe('s#1/x/a')
+})

@@ -2,8 +2,9 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
 import type { Dure } from '../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../src/entries/testing.ts'
-import { documentPipeline, idsOf, rowsWith, sagaRunsSuite } from './saga-runs-suite.ts'
+import { completeIndex, documentPipeline, idsOf, rowsWith, sagaRunsSuite } from './saga-runs-suite.ts'
 
+const DAY = 86_400_000
 const open = (): Promise<TestDure> => testDure({ logger: recordingLogger() })
 
 describe('on testDure', () => {
@@ -78,4 +79,51 @@ test('a purge that is interrupted at any commit can be repeated', async () => {
     expect(await rowsWith(dure, key)).toEqual([])
     if (first.status === 'fulfilled') return expect(allowed).toBeGreaterThan(10)
   }
+})
+
+test('runs are listed if their transaction has no room for any write to the index', async () => {
+  await using dure = await open()
+  const saga = dure.saga('full', () => {})
+  await completeIndex(dure, saga.name)
+  await dure.transact((tx) => {
+    for (let n = 0; n < 32; n++) tx.start(saga, null, { id: `${n}`, key: `${n}` })
+  })
+  expect(await idsOf(saga, { newestFirst: true })).toHaveLength(32)
+})
+
+test.for(['purge', 'retention'])(
+  'a cancellation in a transaction takes effect before a %s',
+  async (removal) => {
+    await using dure = await open()
+    const undo = vi.fn()
+    const saga = dure.saga('paid', (steps) => steps.step('pay', () => {}, { undo }))
+    const worker = await saga.work()
+    const ids = [...'abcdefgh']
+    for (const id of ids) await (await saga.start(null, { id, key: 'acme' })).result()
+    await worker.close()
+    await dure.transact((tx) => Promise.all(ids.map((id) => saga.get(id).cancel('refund', { tx }))))
+    if (removal === 'purge') expect((await saga.purge({ key: 'acme' })).kept).toHaveLength(ids.length)
+    else await dure.advance(8 * DAY)
+    await saga.work()
+    await dure.advance(1_000)
+    expect(undo).toHaveBeenCalledTimes(ids.length)
+  },
+)
+
+test('a purge finds the dead letters of expired runs, and spares a later run with the same id', async () => {
+  await using dure = await open()
+  await using app = await documentPipeline(dure)
+  const { parent, child } = app
+  for (const key of ['SECRET', 'PRIVATE', 'public']) {
+    await dure.advance(10 * DAY)
+    await (await parent.start({ text: key }, { id: 'p', key })).result()
+  }
+  expect(await parent.purge({ key: 'SECRET' })).toEqual({ runs: 0, jobs: 1, kept: [] })
+  expect(await rowsWith(dure, 'SECRET')).toEqual([])
+  expect(await child.get('p/child').result()).toBe('public')
+
+  // A tombstone goes by itself once nothing else is left.
+  expect(await child.purge({ key: 'child PRIVATE' })).toMatchObject({ jobs: 1 })
+  await dure.advance(2 * DAY)
+  expect(await rowsWith(dure, 'PRIVATE')).toEqual([])
 })

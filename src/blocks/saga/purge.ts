@@ -3,17 +3,16 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
-import { readPage } from '../core/rows/read-pages.ts'
 import { forgetKey } from '../queue/activity/record-activity.ts'
 import { callbackRange } from '../queue/job-callback.ts'
 import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
 import { deleteRows } from './storage/delete-rows.ts'
-import { callbackPrefix, jobIdPrefix, sourceKey, tokenPrefix } from './storage/fan-out.ts'
-import { type FoundRun, readRuns, scanRuns } from './storage/find-runs.ts'
+import { callbackPrefix, jobIdPrefix, tokenPrefix } from './storage/fan-out.ts'
+import { type FoundRun, readRuns } from './storage/find-runs.ts'
+import { deliverIncoming } from './storage/incoming.ts'
 import { markRemoving, removeRun } from './storage/remove-run.ts'
-import { lastPartOf } from './storage/run-index.ts'
 import {
   childId,
   identityOf,
@@ -26,6 +25,13 @@ import {
   type StepRecord,
   stepOf,
 } from './storage/saga-rows.ts'
+import {
+  deleteTombstone,
+  isChildOf,
+  queuesOf,
+  scanChildren,
+  scanWithTombstones,
+} from './storage/tombstone.ts'
 import { deleteStaleEntries } from './worker/verify-index.ts'
 
 export interface PurgedRuns {
@@ -60,17 +66,17 @@ export async function purgeSaga(
 ): Promise<PurgedRuns> {
   const call = checkPurge(context, 'saga.purge', options)
   const { key } = options
-  const queues = new Set(await queuesOf(context, saga, call))
+  const queues = new Set(await queuesOf(context.store, saga, call))
   const purge: Purge = { context, call, queues, counts: { runs: 0, jobs: 0 } }
   const kept: PurgedRuns['kept'][number][] = []
   await checkWriteAccess(context, [rowKey(saga, 'run')])
-  for await (const { id, run } of scanRuns(context.store, saga, call)) {
-    if (run.group !== key) continue
-    const found = await readOne(purge, saga, id)
+  for await (const listed of scanWithTombstones(context.store, saga, '', call)) {
+    if (listed.run.group !== key) continue
+    const found = await readAgain(purge, listed)
     if (found?.run.group !== key) continue
     const tree = (await neededBy(purge, found)) ?? (await readTree(purge, found))
     const reason = typeof tree === 'string' ? tree : await deleteTree(purge, tree)
-    if (reason !== undefined) kept.push({ id, state: summaryOf(context, found).state, reason })
+    if (reason !== undefined) kept.push({ id: found.id, state: summaryOf(context, found).state, reason })
   }
   await deleteStaleEntries(context.store, saga, key)
   for (const queue of queues) await forgetKey(context, queue, key, call)
@@ -80,8 +86,12 @@ export async function purgeSaga(
 const readOne = async ({ context, call }: Purge, saga: string, id: string): Promise<FoundRun | undefined> =>
   (await readRuns(context.store, saga, [id], call).next()).value
 
-const queuesOf = async ({ store }: BlockContext, saga: string, call: CallOptions): Promise<string[]> =>
-  (await readPage(store, prefixRange(sourceKey(saga)), call)).map(({ key }) => lastPartOf(key))
+/** A completed run must stay if a transaction has cancelled it, so this applies such a cancellation first. */
+async function readAgain(purge: Purge, found: FoundRun): Promise<FoundRun | undefined> {
+  if (found.isTombstone) return found
+  await deliverIncoming(purge.context, found.saga, { ...purge.call, id: found.id })
+  return readOne(purge, found.saga, found.id)
+}
 
 const hasEnded = ({ run }: FoundRun): boolean => run.phase === 'done' || run.phase === 'undone'
 
@@ -91,7 +101,7 @@ const mayHaveChild = ({ untilMs, undo, jobs }: StepRecord): boolean =>
 
 /** Returns why a run must stay, if one of its ancestors has not ended. */
 async function neededBy(purge: Purge, child: FoundRun): Promise<string | undefined> {
-  const parent = hasEnded(child) ? await readParent(purge, child) : undefined
+  const parent = hasEnded(child) && !child.isTombstone ? await readParent(purge, child) : undefined
   if (parent === undefined) return undefined
   return hasEnded(parent) ? neededBy(purge, parent) : `the saga ${parent.saga}/${parent.id} still needs it`
 }
@@ -122,10 +132,9 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   const { saga, id, run } = found
   if (!hasEnded(found)) return `the saga ${saga}/${id} has not ended`
   const steps = new Map<string, StepRecord>()
-  for await (const row of context.store.range(
-    { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') },
-    call,
-  ))
+  const journal = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
+  // The id of a tombstone may belong to another run by now.
+  for await (const row of found.isTombstone ? [] : context.store.range(journal, call))
     if (stepOf(row.key) !== REPAIR_MARKER)
       steps.set(stepOf(row.key), readStep(row, `a step of ${saga}/${id}`))
   // The prefix also finds the jobs of steps that are no longer in the journal.
@@ -133,14 +142,18 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   const fanOuts: RunTree['fanOuts'][number][] = [...steps.values()].flatMap(({ jobs }) =>
     jobs === undefined || (token !== '' && jobs.token.startsWith(token)) ? [] : [jobs],
   )
-  if (token !== '') for (const queue of await queuesOf(context, saga, call)) fanOuts.push({ queue, token })
+  if (token !== '')
+    for (const queue of await queuesOf(context.store, saga, call)) fanOuts.push({ queue, token })
   for (const { queue, token } of fanOuts) {
     const open = await findOpenJob({ context, queue }, jobIdPrefix(token), call)
     if (open !== undefined) return `the job ${queue}/${open} has not ended`
   }
   const children: RunTree[] = []
   for (const child of await readChildren(purge, found, steps)) {
-    const tree = await readTree(purge, child)
+    const current = await readAgain(purge, child)
+    if (current === undefined || identityOf(current.run) !== identityOf(child.run))
+      return changedReason(child)
+    const tree = await readTree(purge, current)
     if (typeof tree === 'string') return tree
     children.push(tree)
   }
@@ -165,45 +178,32 @@ async function readChildren(
   const names = new Set([...(run.childSagas ?? []), ...calls.flatMap(([, { child }]) => child?.saga ?? [])])
   if (calls.some(([, { child }]) => child === undefined))
     for await (const name of sagaNames(store, call)) names.add(name)
+  const parent = { saga, id, run }
   const children = new Map<string, FoundRun>()
+  const add = (child: FoundRun) => children.set(`${child.saga}/${child.id}/${identityOf(child.run)}`, child)
   for (const name of names) {
-    // The prefixes also find the children of steps that are no longer in the journal.
-    const scans = ['/', '#', '~'].map((next) =>
-      scanRuns(store, name, { ...call, range: prefixRange(rowKey(name, 'run', id + next)) }),
-    )
-    for (const candidates of [readRuns(store, name, ids, call), ...scans]) {
-      for await (const child of candidates) {
-        const owner = child.run.owner ?? child.run.parent
-        const isOurs =
-          owner === undefined
-            ? child.run.runId === undefined && ids.includes(child.id)
-            : owner.saga === saga &&
-              owner.id === id &&
-              (owner.identity ?? identityOf(run)) === identityOf(run)
-        if (isOurs) children.set(`${name}/${child.id}`, child)
-      }
+    for await (const child of readRuns(store, name, ids, call)) {
+      const hasForgottenParent = (child.run.owner ?? child.run.parent ?? child.run.runId) === undefined
+      if (hasForgottenParent || isChildOf(parent, child.run)) add(child)
     }
   }
+  for await (const child of scanChildren(store, parent, names, call)) add(child)
   return [...children.values()]
 }
 
+const changedReason = ({ saga, id }: FoundRun): string =>
+  `the saga ${saga}/${id} changed during the purge: purge again`
+
 /** Deletes the run last, so that a repeated purge finds the rest. Returns the reason if it has to stop. */
-async function deleteTree(
-  purge: Purge,
-  { saga, id, run, version, children, fanOuts }: RunTree,
-): Promise<string | undefined> {
+async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefined> {
   const { context, call, counts } = purge
   const { store } = context
-  const changed = `the saga ${saga}/${id} changed during the purge: purge again`
-  const ended = jobOfSaga(saga, id, run, 0)
-  const row = await markRemoving(
-    store,
-    id,
-    jobKey(ended.queue, ended.job),
-    { key: rowKey(saga, 'run', id), version },
-    call,
-  )
-  if (row === undefined) return changed
+  const { saga, id, run, version, children, fanOuts, isTombstone } = tree
+  const { queue, job } = jobOfSaga(saga, id, run, 0)
+  const row = isTombstone
+    ? { key: rowKey(saga, 'tombstone', id, run.runId), version }
+    : await markRemoving(store, id, jobKey(queue, job), { key: rowKey(saga, 'run', id), version }, call)
+  if (row === undefined) return changedReason(tree)
   for (const child of children) {
     const reason = await deleteTree(purge, child)
     if (reason !== undefined) return reason
@@ -215,8 +215,12 @@ async function deleteTree(
     if (busy.length > 0) return `the job ${queue}/${busy[0]} has not ended`
     await deleteRows(store, callbackRange(queue, `${callbackPrefix(saga)}${id}\0${token}`), [])
   }
+  if (isTombstone) {
+    const { committed } = await store.commit({ comparisons: [row], operations: deleteTombstone(tree) }, call)
+    return committed ? undefined : changedReason(tree)
+  }
   await deleteRows(store, prefixRange(rowKey(saga, 'incoming', id, '')), [])
-  if (!(await removeRun(context, saga, { id, ...row }, run))) return changed
+  if (!(await removeRun(context, saga, { id, ...row }, run))) return changedReason(tree)
   counts.runs++
   return undefined
 }

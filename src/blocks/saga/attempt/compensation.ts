@@ -3,8 +3,15 @@ import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { isRepeated, type StepRecord } from '../storage/saga-rows.ts'
-import { callHandler, failureOf, logAfterConfirmation, logRetry, stepSpan } from './call-handler.ts'
-import { ChildNotCompensated } from './compensate-child.ts'
+import {
+  callHandler,
+  failureOf,
+  logAfterConfirmation,
+  logRetry,
+  stepSpan,
+  TIMEOUT_MS,
+} from './call-handler.ts'
+import { ChildNotCompensated, compensateChild } from './compensate-child.ts'
 import { StepConfirmation } from './step-confirmation.ts'
 import { StepKeys } from './step-keys.ts'
 
@@ -46,7 +53,7 @@ export async function compensateSteps(
   const { saga, id } = journal.claimed
   const nowMs = (): number => context.runtime.clock.wallMs()
   for (const [name, record] of stepsToCompensate(journal)) {
-    const undo = compensations.get(name)
+    const undo = compensations.get(name) ?? withoutCode(context, journal, name)
     if (undo === undefined) return { kind: 'stuck', step: name, reason: missingCompensation(name, record) }
     const { sinceMs: firstMs, count } = record.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
@@ -95,6 +102,19 @@ export async function compensateSteps(
     return { kind: 'waits', untilMs: nowMs() + delayMs, for: [`undo ${name}`] }
   }
   return { kind: 'undone' }
+}
+
+/**
+ * The compensation of a step that `retry({ from })` repeats, if it needs no code of the saga. Fixed code often cannot
+ * replay the faulty results that come before such a step.
+ */
+function withoutCode(context: BlockContext, journal: Journal, step: string): Compensation | undefined {
+  if (!isRewinding(journal)) return undefined
+  const { child, jobs, end } = journal.steps.get(step)!
+  if (child !== undefined)
+    return { run: () => compensateChild(context, journal, { saga: child.saga, step }), timeoutMs: TIMEOUT_MS }
+  const haveJobsEnded = jobs?.outcomes !== undefined || (end !== undefined && 'failed' in end)
+  return jobs?.hasUndo === false && haveJobsEnded ? { run: () => {}, timeoutMs: TIMEOUT_MS } : undefined
 }
 
 /** Explains why a step that may have had an effect cannot be compensated. Such a step makes the saga stuck. */

@@ -56,13 +56,15 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 
 /**
  * Decides whether an error of the saga function is a replay failure. If so, returns the recorded step that the replay did
- * not get past. `hasReturned` says whether the function has received the outcome of a step.
+ * not get past. `hasReturned` says whether the function has received the outcome of a step, and `hasAdvanced`
+ * whether it has done more than replay.
  */
 export function blockedStep(
   journal: Journal,
   error: unknown,
   called: ReadonlyMap<string, unknown>,
   hasReturned: (step: string) => boolean,
+  hasAdvanced: boolean,
 ): string | undefined {
   const steps = [...journal.steps]
     .filter(([, { inside }]) => inside === undefined)
@@ -82,8 +84,10 @@ export function blockedStep(
   const passed = steps.findLastIndex(
     ([name, { untilMs }]) => (untilMs !== undefined || frontier.includes(name)) && hasReturned(name),
   )
+  const requiredFrom = hasAdvanced ? (journal.run.repaired?.nextOrder ?? 0) : 0
   return steps.find(
-    ([name], at) => !called.has(name) && (at > passed || (!isRemoved && frontier.includes(name))),
+    ([name, { order }], at) =>
+      !called.has(name) && order >= requiredFrom && (at > passed || (!isRemoved && frontier.includes(name))),
   )?.[0]
 }
 

@@ -177,7 +177,7 @@ export class StepScheduler {
   retriesAfter(error: unknown, lock?: string): boolean {
     const step =
       lock === undefined && !this.isReplayOnly
-        ? (blockedStep(this.journal, error, this.compensations, this.returnedSteps()) ??
+        ? (blockedStep(this.journal, error, this.compensations, this.returnedSteps(), this.#hasAdvanced) ??
           (this.#hasAdvanced ? undefined : interruptedStep(this.journal, error, this.compensations)))
         : unreachedStep(this.journal, this.compensations, lock)
     return (

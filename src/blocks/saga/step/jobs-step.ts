@@ -195,6 +195,7 @@ async function addJobs(
     count: inputs.length,
     added: 0,
     allSettled,
+    hasUndo: options.undo !== undefined,
   }
   if (jobs.count !== inputs.length || jobs.queue !== source.name)
     refuseArgument(

@@ -39,6 +39,8 @@ export interface FoundRun {
   readonly id: string
   readonly run: RunRecord
   readonly version: Version
+  /** Whether the run has expired, and `run` has only the fields that `tombstone.ts` keeps. */
+  readonly isTombstone?: true
 }
 
 interface RunQuery {

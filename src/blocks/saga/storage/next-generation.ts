@@ -39,6 +39,7 @@ export async function startNextGeneration(
       ...run,
       generation: generation + 1,
       round: undefined,
+      repaired: undefined,
       hasStaleSteps: isShort ? undefined : true,
       dueAt: Math.ceil(runtime.clock.wallMs()),
       replayFailures: undefined,

@@ -16,7 +16,7 @@ import { markUsedId } from './used-id.ts'
 
 /**
  * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
- * result, inbox, state and queue row, its index entries, and the marker of its id.
+ * result, inbox, state and queue row, its index entries, the marker of its id, and its tombstone.
  */
 const ROWS_PER_COMMIT = limits.commitOperationsMax - 20
 
@@ -29,6 +29,7 @@ export async function removeRun(
   saga: string,
   { id, key, version }: Comparison & { readonly id: string },
   run: RunRecord | undefined,
+  tombstone: readonly Operation[] = [],
 ): Promise<boolean> {
   const { store } = context
   const steps: Operation[] = []
@@ -55,7 +56,11 @@ export async function removeRun(
   const rows = (['end', 'in', 'run'] as const).map((part) => rowKey(saga, part, id))
   const operations = [...steps, ...[...rows, key].map((each): Operation => ({ kind: 'delete', key: each }))]
   if (run !== undefined)
-    operations.push(...deleteEntries(saga, id, run), ...(await markUsedId(context, saga, id, run)))
+    operations.push(
+      ...deleteEntries(saga, id, run),
+      ...(await markUsedId(context, saga, id, run)),
+      ...tombstone,
+    )
   if (!(await store.commit({ comparisons: [queueRow], operations })).committed) return false
   for (const child of children) await releaseChild(context, child.saga, child.id)
   return true

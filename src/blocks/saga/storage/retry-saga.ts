@@ -1,6 +1,7 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { deliverIncoming } from './incoming.ts'
 import {
   isCancelled,
   logRange,
@@ -41,7 +42,12 @@ export async function retrySaga(
     for (const { order, firstOrder = order } of records)
       if (order >= fromOrder) fromOrder = Math.min(fromOrder, firstOrder)
     const round = 1 + Math.max(run.round ?? 0, ...records.map((record) => record.round ?? 0))
-    const next: RunRecord = { ...update.run, round, repair: { ...run.repair, fromOrder }, scopesUndo: true }
+    const next: RunRecord = {
+      ...update.run,
+      round,
+      repair: { failed: run.repair?.failed, fromOrder },
+      scopesUndo: true,
+    }
     return [{ run: next, more: [markRepaired(saga, id)] }, true]
   })
   return isRetried ?? false
@@ -54,6 +60,8 @@ export async function restartSaga(
   id: string,
   { isBulk, ...call }: RunCall & { readonly isBulk?: boolean } = {},
 ): Promise<boolean> {
+  // What transactions have sent so far is meant for the generation that has ended.
+  await deliverIncoming(context, saga, { id, signal: call.signal, timeoutMs: call.timeoutMs })
   const isRestarted = await updateSaga(context, saga, id, call, ({ run, isClaimed }) => {
     const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
     const parent = run.owner ?? run.parent
@@ -68,6 +76,7 @@ export async function restartSaga(
       hasStaleSteps: true,
       round: undefined,
       repair: undefined,
+      repaired: undefined,
     }
     const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
     return [{ run: next, inbox: { messages: [], keys: [] }, more }, true]

@@ -12,9 +12,9 @@ import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
  * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
- * `run-index.ts`; `incoming`: see `incoming.ts`.
+ * `run-index.ts`; `incoming`: see `incoming.ts`; `tombstone`: see `tombstone.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'incoming' | 'list' | 'log' | 'run' | 'used'
+type Part = 'end' | 'fan' | 'in' | 'incoming' | 'list' | 'log' | 'run' | 'tombstone' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -70,9 +70,20 @@ export interface RunRecord {
   readonly endedAt?: number
   /**
    * What the next worker does before it runs the function: it reopens the `failed` steps, and compensates and deletes
-   * those from `fromOrder` on. Both name steps by their `order`.
+   * those from `fromOrder` on. Both name steps by their `order`. `earlier` is set if the worker continues an earlier retry.
    */
-  readonly repair?: { readonly failed?: readonly number[]; readonly fromOrder?: number } | undefined
+  readonly repair?:
+    | {
+        readonly failed?: readonly number[]
+        readonly fromOrder?: number
+        readonly earlier?: readonly number[]
+      }
+    | undefined
+  /**
+   * What the last repair left in the journal. The function need not call the steps below `nextOrder` again: they may be
+   * in a `catch` block. The `earlier` ones had ended, so the retry also covers them if their failures come to light later.
+   */
+  readonly repaired?: { readonly nextOrder: number; readonly earlier: readonly number[] } | undefined
   /** The `round` of the steps that begin from now on. Each `retry({ from })` raises it. */
   readonly round?: number | undefined
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
@@ -194,6 +205,8 @@ export interface JobsRecord {
   /** How many of the `count` jobs have been added to the queue so far. */
   readonly added: number
   readonly allSettled: boolean
+  /** Whether the step began with an `undo`. Earlier releases do not record it. */
+  readonly hasUndo?: boolean
   /** How many times `run.retry` has added the unsuccessful jobs again. */
   readonly retries?: number
   /**
@@ -332,7 +345,7 @@ export const endedQueueOf = (saga: string): string => `+${saga}:ended`
 
 export const stuckQueueOf = (saga: string): string => `+${saga}:${STUCK}`
 
-/** The markers of used ids wait in this queue for their next check. */
+/** The markers of used ids and the tombstones wait in this queue for their next check. */
 export const usedIdQueueOf = (saga: string): string => `${endedQueueOf(saga)}:ids`
 
 /** Parses the name of a queue of open sagas. Returns undefined for any other queue. */

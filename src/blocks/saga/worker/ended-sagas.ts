@@ -8,6 +8,7 @@ import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { decodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
+import { deliverIncoming } from '../storage/incoming.ts'
 import { removeRun } from '../storage/remove-run.ts'
 import {
   endedQueueOf,
@@ -24,6 +25,7 @@ import {
   stuckQueueOf,
   usedIdQueueOf,
 } from '../storage/saga-rows.ts'
+import { deleteTombstone, putTombstone } from '../storage/tombstone.ts'
 import { replayAgain, sendMessage } from '../storage/update-saga.ts'
 import { nextCheck } from '../storage/used-id.ts'
 import { SagaTask } from './saga-task.ts'
@@ -76,7 +78,7 @@ export class EndedSagas {
       const dueInMs = Math.min(
         await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job)),
         await this.#scan(stuckQueueOf(this.#saga), ({ id }) => replayAgain(this.#context, this.#saga, id)),
-        await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkUsedId(job)),
+        await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkRemoved(job)),
       )
       this.#task.succeeded()
       // Jitter keeps the processes from scanning at the same time.
@@ -131,8 +133,7 @@ export class EndedSagas {
     const [stored, end] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'end', id)])
     const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
     const owner = run?.owner ?? run?.parent
-    if (run === undefined || owner === undefined || !end!.exists)
-      return void (await removeRun(this.#context, saga, ended, run))
+    if (run === undefined || owner === undefined || !end!.exists) return this.#remove(ended, run)
     const { parent, ...rest } = run
     const nowMs = Math.ceil(runtime.clock.wallMs())
     let next: RunRecord = { ...rest, owner, dueAt: run.endedAt! + this.#keepMs }
@@ -150,7 +151,7 @@ export class EndedSagas {
       // The parent releases its children when it is removed. These checks cover a crash then, and `continueAsNew`.
       const delayMs = Math.min(Math.max(nowMs - run.endedAt!, SCAN_INTERVAL_MS), HOLD_MS_MAX)
       next = { ...next, isHeld: true, dueAt: nowMs + delayMs }
-    } else return void (await removeRun(this.#context, saga, ended, run))
+    } else return this.#remove(ended, run)
     await store.commit({
       comparisons: [
         { key, version },
@@ -163,10 +164,22 @@ export class EndedSagas {
     })
   }
 
-  async #checkUsedId({ id, key, version, data }: StoredJob): Promise<void> {
-    const check = await nextCheck(this.#context, this.#saga, id, JSON.parse(text(data)))
+  async #remove(ended: StoredJob, run: RunRecord | undefined): Promise<void> {
+    const { id } = ended
+    const tombstone = run && (await putTombstone(this.#context, { saga: this.#saga, id, run }))
+    // A cancellation that a transaction has committed moves the queue row, which stops the removal.
+    await deliverIncoming(this.#context, this.#saga, { id })
+    await removeRun(this.#context, this.#saga, ended, run, tombstone)
+  }
+
+  /** Renews or deletes the marker of a used id, whose check lists key targets, or a tombstone. */
+  async #checkRemoved({ id, key, version, data, addedAt, dueAt }: StoredJob): Promise<void> {
+    const check = JSON.parse(text(data))
     const remove: Operation = { kind: 'delete', key: rowKey(this.#saga, 'used', id) }
-    const operations: Operation[] = [{ kind: 'delete', key }, ...(check ?? [remove])]
+    const changes = Array.isArray(check)
+      ? ((await nextCheck(this.#context, this.#saga, id, check)) ?? [remove])
+      : [...deleteTombstone(check), ...(await putTombstone(this.#context, check, dueAt - addedAt))]
+    const operations = withoutRepeats([{ kind: 'delete', key }, ...changes])
     await this.#context.store.commit({ comparisons: [{ key, version }], operations })
   }
 

@@ -10,6 +10,7 @@ import {
   readState,
   storedOutcomes,
 } from '../storage/fan-out.ts'
+import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, isRepeated, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
 
@@ -44,7 +45,14 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
       await journal.write(name, { ...open, ...fields })
     }
   }
-  await journal.writeRun({ ...run, repair: undefined, frontier: undefined })
+  const reported = new Set(journal.inbox.messages.map(({ name }) => name))
+  const earlier =
+    run.repair?.earlier ??
+    [...steps].flatMap(([name, record]) =>
+      hasFailed(record) || reported.has(endMessage(name)) ? record.order : [],
+    )
+  const nextOrder = Math.max(0, ...[...steps.values()].map(({ order }) => order + 1))
+  await journal.writeRun({ ...run, repair: undefined, repaired: { nextOrder, earlier }, frontier: undefined })
   return undefined
 }
 

@@ -118,7 +118,10 @@ export class SagaRunner {
     const { replaysEachStep } = this.#definition
     // The recorded steps that a deterministic replay must call again. Nested steps are left out: once the outer step is
     // recorded, its handler does not run, so it does not call them.
-    const recorded = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
+    const requiredFrom = journal.run.repaired?.nextOrder ?? 0
+    const recorded = [...journal.steps]
+      .filter(([, { inside, order }]) => inside === undefined && order >= requiredFrom)
+      .map(([name]) => name)
     const execution = this.#newExecution(journal, {
       isStepwise: replaysEachStep,
       isRetried: (error) => !replaysEachStep || originOf(error) === 'transient',

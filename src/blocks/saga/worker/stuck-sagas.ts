@@ -93,11 +93,18 @@ export class StuckSagas {
       // A compensation cannot be taken back, so a faulty `onError` holds the run.
       reason += ` (onError threw: ${errorText(thrown)})`
     }
-    const repair = { failed: await execution.prepareHold(error) }
-    const run = { ...this.#stuck(journal, reason, error), repair, replayFailures: undefined }
+    const failed = await execution.prepareHold(error)
+    // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
+    const earlier = new Set(journal.run.repaired?.earlier)
+    const isRetried = failed.length > 0 && failed.every((order) => earlier.delete(order))
+    const dueAt = Math.ceil(this.#context.runtime.clock.wallMs())
+    const next = isRetried
+      ? { ...journal.run, dueAt, repair: { failed, earlier: [...earlier] } }
+      : { ...this.#stuck(journal, reason, error), repair: { failed } }
+    const run = { ...next, replayFailures: undefined }
     while (journal.inbox.cancel === undefined) {
       if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
-      this.report(id, reason, error)
+      if (!isRetried) this.report(id, reason, error)
       return true
     }
     return false
