@@ -2,7 +2,7 @@ import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a 
 import { NotFound } from '../serve/not-found.ts'
 
 interface Model {
-  /** The location of each version's weights, starting with version 1. */
+  /** The blob key of each version's weights, starting with version 1. */
   readonly versions: readonly string[]
   /** The version in production. */
   readonly live?: number
@@ -36,9 +36,9 @@ export class Registry {
     })
   }
 
-  async live(name: string): Promise<number> {
-    const live = (await this.#models.get(name)).value?.live
-    if (live === undefined) throw new NotFound(`no version of ${name} is in production: promote one`)
-    return live
+  async live(name: string): Promise<{ version: number; weights: string }> {
+    const { value: model } = await this.#models.get(name)
+    if (model?.live === undefined) throw new NotFound(`no version of ${name} is in production: promote one`)
+    return { version: model.live, weights: model.versions[model.live - 1]! }
   }
 }

@@ -1,20 +1,18 @@
 import type { Hono } from 'hono'
 import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import type { TestCluster } from '../../src/entries/testing.ts' // 'dure/testing'
-import { checkpointsService } from '../checkpoints/service.ts'
 import { hotelService } from '../hotel/service.ts'
 import { inventoryService } from '../inventory/service.ts'
-import { modelsService } from '../models/service.ts'
+import { mlService } from '../ml/service.ts'
 import { postsService } from '../posts/service.ts'
 
 /** Receives a client of its own node, and a client of every node. */
 type Service = (dure: Dure, nodes: readonly Dure[]) => Promise<Hono>
 
 export const services = new Map<string, Service>([
-  ['checkpoints', checkpointsService],
   ['hotel', hotelService],
   ['inventory', inventoryService],
-  ['models', modelsService],
+  ['ml', mlService],
   ['posts', postsService],
 ])
 

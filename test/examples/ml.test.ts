@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
-import { ExperimentLog } from '../../examples/models/experiment-log.ts'
-import { InferenceCache } from '../../examples/models/inference-cache.ts'
-import { Registry } from '../../examples/models/registry.ts'
+import { currentCustomers } from '../../examples/ml/dataset.ts'
+import { ExperimentLog } from '../../examples/ml/experiment-log.ts'
+import { Predictor } from '../../examples/ml/predictor.ts'
+import { Registry } from '../../examples/ml/registry.ts'
+import { MODEL, openTraining } from '../../examples/ml/training.ts'
 import { testCluster } from '../../src/entries/testing.ts'
 
 const NODES = [1, 2, 3]
@@ -17,7 +19,7 @@ test('the registry gives each version once, and never names an old one as live',
   await cluster.partition([[1], [2, 3]])
   await cluster.leader({ among: [2, 3] })
   await all[1]!.promote('spam', 2)
-  expect(await all[2]!.live('spam')).toBe(2)
+  expect(await all[2]!.live('spam')).toMatchObject({ version: 2 })
   await expect(all[0]!.live('spam')).rejects.toMatchObject({ name: 'DureError' })
 })
 
@@ -32,20 +34,28 @@ test('a node that missed a run shows it together with its result', async ({ onTe
   expect(await logs[2]!.lineage('result')).toEqual(['trained', 'evaluated'])
 })
 
-test('many callers share one computation, and a failed one is not kept', async ({ onTestFailed }) => {
+test('servers share their computations, and an isolated one keeps predicting', async ({ onTestFailed }) => {
   await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
-  let computations = 0
-  const infer = async (): Promise<number> => {
-    await cluster.sleep(1_000)
-    if (++computations === 2) throw new Error('out of memory')
-    return computations
-  }
-  const caches = await Promise.all(
-    NODES.map(async (node) => new InferenceCache(await cluster.open({ node }), infer)),
-  )
-  const ask = (caller: number, version: number) =>
-    caches[caller % 3]!.ask({ model: 'spam', version, input: 'hello' })
-  expect(await Promise.all(Array.from({ length: 30 }, (_, i) => ask(i, 1)))).toEqual(Array(30).fill(1))
-  await expect(ask(0, 2)).rejects.toThrow('out of memory')
-  expect(await ask(0, 2)).toBe(3)
+  const dure = await cluster.open()
+  const training = await openTraining(dure)
+  await training.work()
+  const run = await training.start({ name: 'run', epochs: 6 }, { id: 'run' })
+  await new Registry(dure).promote(MODEL, await run.result())
+  const servers: Predictor[] = []
+  for (const node of NODES) servers.push(await Predictor.open(await cluster.open({ node })))
+  for (const server of servers) await server.reload()
+  const isolated = servers[0]!
+  const ids = currentCustomers.map(({ id }) => id)
+  const computations = (): number => servers.reduce((sum, server) => sum + server.computations, 0)
+  await isolated.putFeatures(currentCustomers, { acknowledge: 3 })
+  await Promise.all(servers.map((server) => server.predict(ids.slice(0, 10))))
+  expect(computations()).toBe(10)
+
+  await cluster.partition([[1], [2, 3]])
+  await cluster.leader({ among: [2, 3] })
+  await expect(isolated.reload()).rejects.toMatchObject({ name: 'DureError' })
+  const risks = await isolated.predict(ids)
+  expect(currentCustomers.filter(({ hasLeft }, i) => risks[i]! > 0.5 === hasLeft).length).toBeGreaterThan(90)
+  expect(await isolated.predict([...ids, 'nobody'])).toEqual([...risks, null])
+  expect(computations()).toBe(ids.length)
 })

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { checkpointsService } from '../../examples/checkpoints/service.ts'
 import { inventoryService } from '../../examples/inventory/service.ts'
 import { besideEachNode, services } from '../../examples/serve/services.ts'
 import { testCluster } from '../../src/entries/testing.ts'
@@ -43,22 +42,4 @@ test('a delivery that is sent twice counts once, and a wrong one is refused', as
     expect(statuses).toEqual([204, 204, 400, 400])
     expect(await (await app!.request(path)).json()).toEqual({ left: 2 })
   }
-})
-
-test('an upload that broke off is no checkpoint, and is resumed from pieces of another size', async ({
-  onTestFailed,
-}) => {
-  await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
-  const app = await checkpointsService(await cluster.open())
-  const weights = Buffer.alloc(1_200_000, 'weights')
-  function* untilTheCrash(): Iterable<Uint8Array> {
-    yield* [weights.subarray(0, 300_000), weights.subarray(300_000, 700_000)]
-    throw new Error('crashed')
-  }
-  const upload = (pieces: Iterable<Uint8Array>) =>
-    app.request('/checkpoints/a', { method: 'PUT', body: ReadableStream.from(pieces), duplex: 'half' })
-  await expect(upload(untilTheCrash())).rejects.toThrow('crashed')
-  expect((await app.request('/checkpoints/a')).status).toBe(404)
-  expect(await (await upload([weights])).json()).toEqual({ skipped: 1, sent: 2 })
-  expect(weights.equals(Buffer.from(await (await app.request('/checkpoints/a')).arrayBuffer()))).toBe(true)
 })

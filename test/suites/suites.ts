@@ -53,6 +53,7 @@ const programSuites: readonly Suite[] = [
     name: 'processes',
     paths: [
       'test/processes',
+      'test/examples/ml-tour.test.ts',
       'test/examples/polyglot.test.ts',
       'test/examples/saas.test.ts',
       'test/examples/shop.test.ts',

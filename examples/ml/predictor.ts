@@ -1,0 +1,68 @@
+import type { Cache, Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import { NotFound } from '../serve/not-found.ts'
+import type { Customer, Features } from './dataset.ts'
+import type { Model } from './model.ts'
+import { Registry } from './registry.ts'
+import { loadModel, MODEL } from './training.ts'
+
+const FEATURES_TTL_MS = 24 * 3_600_000
+
+/** Serves predictions from any node that is running. Only `open` and `reload` need a majority. */
+export class Predictor {
+  /** How often this server has run the model. */
+  computations = 0
+  readonly #dure: Dure
+  readonly #features: Keyspace<Features>
+  readonly #cache: Cache<number>
+  #live: { readonly version: number; readonly model: Model } | undefined
+
+  private constructor(dure: Dure) {
+    this.#dure = dure
+    this.#features = dure.keyspace('features')
+    // `localMs` also keeps results in this process, so that there are hits while the store is unavailable.
+    this.#cache = dure.cache('predictions', {
+      ttlMs: 600_000,
+      localMs: 60_000,
+      sizeBytesMax: 10_000_000,
+      storeTimeoutMs: 2_000,
+    })
+  }
+
+  static async open(dure: Dure): Promise<Predictor> {
+    // Leaderless, and one replica is enough: stale features are better than none.
+    await dure.createKeyspace('features', { copies: 3, write: 1, read: 1 })
+    return new Predictor(dure)
+  }
+
+  /** Stores features, which expire unless they are refreshed. A batch job can afford to wait for all three replicas. */
+  async putFeatures(
+    customers: readonly Omit<Customer, 'hasLeft'>[],
+    { acknowledge = 1 } = {},
+  ): Promise<void> {
+    const options = { acknowledge, ttlMs: FEATURES_TTL_MS }
+    await Promise.all(customers.map(({ id, features }) => this.#features.put(id, features, options)))
+  }
+
+  /** Loads the promoted model, and returns its version. If this fails, the previous model stays in use. */
+  async reload(): Promise<number> {
+    const { version, weights } = await new Registry(this.#dure).live(MODEL)
+    this.#live = { version, model: await loadModel(this.#dure.blobs('weights'), weights) }
+    return version
+  }
+
+  /** Returns the probability that each customer leaves, or null for one without features. */
+  async predict(ids: readonly string[]): Promise<(number | null)[]> {
+    if (this.#live === undefined) throw new NotFound('no model is loaded: promote one, and reload')
+    const { version, model } = this.#live
+    const entries = await this.#features.getMany(ids)
+    const predictions = entries.map(({ value: features }) => {
+      if (features === undefined) return null
+      // The key has all that the result depends on, so neither a promotion nor new features need an invalidation.
+      return this.#cache.getOrCompute(`${version}/${features.join()}`, () => {
+        this.computations++
+        return Number(model.predict(features).toFixed(2))
+      })
+    })
+    return Promise.all(predictions)
+  }
+}

@@ -1,0 +1,46 @@
+import type { Hono } from 'hono'
+import { z } from 'zod'
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import { bodyOf, name, newApp } from '../serve/http.ts'
+import { ExperimentLog } from './experiment-log.ts'
+import { Predictor } from './predictor.ts'
+import { Registry } from './registry.ts'
+import { MODEL, openTraining } from './training.ts'
+
+const run = z.strictObject({ name: name.regex(/^[\w-]+$/), epochs: z.int().min(1).max(100) })
+const promotion = z.strictObject({ version: z.int().positive() })
+
+/** Training, the registry and predictions over HTTP. */
+export async function mlService(dure: Dure): Promise<Hono> {
+  const training = await openTraining(dure)
+  const log = await ExperimentLog.open(dure)
+  const predictor = await Predictor.open(dure)
+  await training.work()
+  const app = newApp()
+
+  app.post('/runs', async (context) => {
+    const input = await bodyOf(context, run)
+    const started = await training.start(input, { id: input.name })
+    return context.json({ version: await started.result() })
+  })
+
+  app.get('/runs/:name', async (context) => context.json(await log.lineage(context.req.param('name'))))
+
+  app.put('/live', async (context) => {
+    await new Registry(dure).promote(MODEL, (await bodyOf(context, promotion)).version)
+    return context.body(null, 204)
+  })
+
+  app.post('/reload', async (context) => context.json({ version: await predictor.reload() }))
+
+  app.put('/features/:id', async (context) => {
+    const features = await bodyOf(context, z.array(z.number().min(-1).max(1)).length(3))
+    await predictor.putFeatures([{ id: context.req.param('id'), features }])
+    return context.body(null, 204)
+  })
+
+  app.post('/predictions', async (context) =>
+    context.json(await predictor.predict(await bodyOf(context, z.array(name).max(1_000)))),
+  )
+  return app
+}

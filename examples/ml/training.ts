@@ -1,0 +1,68 @@
+import type { Blobs, Dure, Saga } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import { NotFound } from '../serve/not-found.ts'
+import { testSet, trainingSet } from './dataset.ts'
+import { ExperimentLog } from './experiment-log.ts'
+import { Model } from './model.ts'
+import { Registry } from './registry.ts'
+
+export const MODEL = 'churn'
+
+interface Run {
+  readonly name: string
+  readonly epochs: number
+}
+
+/** Semi-synchronous replication: a write waits for two nodes, and the third follows. */
+export const checkpointsOf = (dure: Dure): Blobs => dure.blobs('checkpoints', { acknowledge: 2 })
+
+export async function loadModel(blobs: Blobs, key: string): Promise<Model> {
+  const blob = await blobs.get(key)
+  if (blob === undefined) throw new NotFound(`${blobs.name} has no blob ${key}`)
+  return new Model(await blob.bytes())
+}
+
+/**
+ * The workflow that trains, evaluates and registers a model, and returns its version. The steps pass on the keys of
+ * checkpoints, so the weights may have any size. `onEpoch` is called before the epoch's checkpoint is saved.
+ */
+export async function openTraining(
+  dure: Dure,
+  onEpoch?: (epoch: number, loss: number, from: string | undefined) => unknown,
+): Promise<Saga<Run, number>> {
+  const checkpoints = checkpointsOf(dure)
+  const log = await ExperimentLog.open(dure)
+  const load = async (key: string | undefined): Promise<Model> =>
+    key ? loadModel(checkpoints, key) : new Model()
+
+  return dure.saga('training', async (steps, { name, epochs }: Run) => {
+    await steps.step('start', () => log.note(`${name}/start`, { text: `${epochs} epochs` }))
+
+    let latest: string | undefined
+    for (let epoch = 1; epoch <= epochs; epoch++) {
+      latest = await steps.step(`epoch-${epoch}`, async ({ signal }) => {
+        const model = await load(latest)
+        const loss = model.train(trainingSet)
+        await onEpoch?.(epoch, loss, latest)
+        const key = `${name}/epoch-${epoch}`
+        // `resume` reuses the chunks of a trainer that was killed during this upload.
+        await checkpoints.put(key, model.toBytes(), { metadata: { loss }, resume: true, signal })
+        // A retry of this step needs the previous checkpoint, so keep at least two.
+        await checkpoints.prune({ prefix: `${name}/`, keepLast: 3, signal })
+        return key
+      })
+    }
+
+    await steps.step('evaluate', async () => {
+      const percent = Math.round(100 * (await load(latest)).accuracy(testSet))
+      await log.note(`${name}/evaluation`, { text: `accuracy ${percent}%`, after: `${name}/start` })
+    })
+
+    return steps.step('register', async () => {
+      // Registered weights have their own store, which is never pruned.
+      await dure.blobs('weights').put(name, (await load(latest)).toBytes())
+      const version = await new Registry(dure).register(MODEL, name)
+      await log.note(name, { text: `version ${version}`, after: `${name}/evaluation` })
+      return version
+    })
+  })
+}
