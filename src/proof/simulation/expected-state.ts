@@ -9,6 +9,7 @@ import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
+import { isChunkKey } from '../../ports/key-value/blob-keys.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
 /**
@@ -108,7 +109,8 @@ export class ExpectedState {
     const all = happened ? this.#numbered(index, command, result) : []
     const own = happened ? effective(all, result) : []
     const operations = [...own, ...this.#changeMarks(all, own)]
-    const removedCount = changes.length - operations.length
+    const isInFeed = !own.every(({ key }) => isChunkKey(key))
+    const removedCount = changes.length - (isInFeed ? operations.length : 0)
     if (removedCount < 0) throw new UnexpectedStep(`entry ${index} reported too few changes`)
     for (const [i, { ordinal, version }] of changes.entries()) {
       if (ordinal !== i + 1 || version !== index)
@@ -116,8 +118,8 @@ export class ExpectedState {
     }
     const ending = command.kind === 'end-lease' ? command.lease : undefined
     this.#remove(index, changes.slice(0, removedCount), ending)
-    if (happened)
-      this.#commit(index, { ...command, operations: all }, result, operations, changes.slice(removedCount))
+    const reported = isInFeed ? changes.slice(removedCount) : undefined
+    if (happened) this.#commit(index, { ...command, operations: all }, result, operations, reported)
     this.#answer(index, command, result)
   }
 
@@ -249,7 +251,7 @@ export class ExpectedState {
     { comparisons, operations: all }: CommitCommand,
     result: Extract<CommandResult, { kind: 'committed' }>,
     operations: readonly CommandOperation[],
-    changes: readonly WireChange[],
+    changes: readonly WireChange[] | undefined,
   ): void {
     for (const { key, version } of comparisons) {
       if ((this.rows.get(keyText(key))?.version ?? 0) !== version)
@@ -266,9 +268,12 @@ export class ExpectedState {
     }
     for (const [i, operation] of operations.entries()) {
       const key = keyText(operation.key)
-      const change = changes[i]!
+      const change = changes?.[i]
       const row = this.rows.get(key)
-      if (keyText(change.key) !== key || (change.value === undefined) !== (operation.kind === 'delete'))
+      if (
+        change &&
+        (keyText(change.key) !== key || (change.value === undefined) !== (operation.kind === 'delete'))
+      )
         throw new UnexpectedStep(`entry ${index} did not report its change to ${key}`)
       if (operation.kind === 'delete') {
         if (row !== undefined) this.#drop(key, row)
@@ -279,7 +284,7 @@ export class ExpectedState {
         throw new UnexpectedStep(`entry ${index} put ${key} with lease ${lease}, which does not exist`)
       if (row !== undefined) this.#drop(key, row)
       const value = text(operation.value)
-      if (text(change.value!) !== value)
+      if (change && text(change.value!) !== value)
         throw new UnexpectedStep(`entry ${index} reported a different value for ${key}`)
       const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : this.logTimeMs + ttlMs
       this.rows.set(key, { version: result.version, value, expiresAtMs, lease })

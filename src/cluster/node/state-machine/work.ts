@@ -13,7 +13,7 @@ export interface Work {
   readonly changes: RowChange[]
   /** User keys that expired, or whose lease ended, with this entry. */
   readonly removed: Uint8Array[]
-  /** Whether the command itself changed a row. */
+  /** Whether the command itself changed a row other than a chunk of a blob. */
   commits: boolean
   /** The indexes of the delete operations that found no row. */
   missed: number[] | undefined

@@ -1,4 +1,5 @@
 import { mark } from '../../../foundation/marks.ts'
+import { isChunkKey } from '../../../ports/key-value/blob-keys.ts'
 import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import { encodeSeal, isSealKey } from '../../../protocols/partitions/seal.ts'
 import type { Table } from '../../storage/table/table.ts'
@@ -120,7 +121,8 @@ export class Writes {
     for (const operation of operations) {
       const existedBefore = this.#operate(this.#sealing(operation, work), version, work)
       existed.push(existedBefore)
-      if (existedBefore || operation.kind === 'put') work.commits = true
+      // Chunks stay out of the feed, because one upload would displace the history of every watch.
+      if (existedBefore || operation.kind === 'put') work.commits ||= !isChunkKey(operation.key)
       else (work.missed ??= []).push(existed.length - 1)
     }
     work.marks = this.#tracked?.marksFor(operations, existed)
