@@ -15,9 +15,9 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   /**
    * Replaces `timer` for the wait between two polls, so that a simulation's virtual clock can skip idle time. If the
    * store does not change, the timer is allowed to fire as late as `dueInMs`, the earliest time at which a poll could
-   * find something new.
+   * find something new. `isBackground` means that the calling code does not wait for the timer.
    */
-  readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
+  readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number, isBackground?: boolean) => Timer
   /**
    * Replaces `timer` for a wait that is only an optimization, such as a backoff after a conflict. While a virtual clock
    * is stopped, this timer fires at once.
@@ -63,14 +63,20 @@ export interface BlockContext {
 type Timers = Pick<BlockRuntime, 'timer'>
 
 /** The timers for waiting between two polls. See `BlockRuntime.pollTimer`. */
-export const pollTimers = (runtime: BlockRuntime, dueInMs = Number.POSITIVE_INFINITY): Timers =>
+export const pollTimers = (
+  runtime: BlockRuntime,
+  dueInMs = Number.POSITIVE_INFINITY,
+  isBackground = false,
+): Timers =>
   runtime.pollTimer === undefined
     ? runtime
-    : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs) }
+    : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs, isBackground) }
 
 /** The timers for periodic cleanup, which must not keep the process alive. A virtual clock may delay them until `dueInMs`. */
 export const housekeepingTimers = (runtime: BlockRuntime, dueInMs: number): Timers =>
-  runtime.statisticsTimer === undefined ? pollTimers(runtime, dueInMs) : { timer: runtime.statisticsTimer }
+  runtime.statisticsTimer === undefined
+    ? pollTimers(runtime, dueInMs, true)
+    : { timer: runtime.statisticsTimer }
 
 /** The timers for a wait that is only an optimization. See `BlockRuntime.backoffTimer`. */
 export const backoffTimers = (runtime: BlockRuntime): Timers =>

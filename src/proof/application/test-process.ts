@@ -66,8 +66,9 @@ export class TestProcess implements StoreOwner {
       random: new SeededRandom(world.random.integer(0, 2 ** 31)),
       clock: { wallMs: () => clock.nowMs, monotonicMs: () => clock.nowMs - world.startMs },
       timer: (delayMs, fire) => timerOf((own) => clock.timer(delayMs, own), fire),
-      pollTimer: (delayMs, fire, dueInMs) => {
-        const endWait = beginVirtualWait()
+      pollTimer: (delayMs, fire, dueInMs, isBackground) => {
+        // A handler that happens to start a cleanup does not wait for it.
+        const endWait = isBackground ? () => {} : beginVirtualWait()
         const timer = timerOf(
           (own) => clock.pollTimer(delayMs, own, dueInMs),
           () => {
