@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import * as z from 'zod'
 import { inVirtualTime } from '../../src/blocks/core/testing/in-virtual-time.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { embeddedGuarantees } from '../../src/cluster/node/options/embedded-guarantees.ts'
 import { DureError, open } from '../../src/entries/index.ts'
 import { testDure } from '../../src/entries/testing.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
@@ -14,6 +15,12 @@ import { expectContent, first, hashOf, PART, pausedPut, rowsOf, second } from '.
 // `queue.test.ts` runs `blobSuite` on each engine.
 
 const HOUR_MS = 3_600_000
+
+function newDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-blob-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
+}
 
 test('replaced, expired and abandoned chunks are collected without further calls', async () => {
   await using dure = await testDure()
@@ -132,8 +139,7 @@ test.for([{}, { copies: 1 }])(
   'a backup during a replacement has the earlier blob and the resumable upload, with %o',
   { timeout: 60_000 },
   async (options) => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-blob-'))
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = newDirectory()
     const [file, into] = [join(directory, 'backup'), join(directory, 'restored')]
     {
       await using dure = await open({ directory: join(directory, 'original') })
@@ -156,3 +162,64 @@ test.for([{}, { copies: 1 }])(
     await expectContent(blobs, 'a', second)
   },
 )
+
+test('time passes while a directory is closed, and the first write collects', {
+  timeout: 60_000,
+}, async () => {
+  const directory = newDirectory()
+  {
+    await using dure = await open({ directory })
+    const blobs = dure.blobs('files')
+    await blobs.put('kept', first)
+    await blobs.put('kept', second, { ttlMs: 3 * HOUR_MS })
+    await blobs.put('expired', first, { ttlMs: HOUR_MS })
+    await pausedPut(blobs, 'abandoned', first)
+    await blobs.collect()
+    expect((await rowsOf(dure, blobs, 'chunk/')).length).toBe(10)
+  }
+  const { now } = Date
+  using _later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 2 * HOUR_MS)
+  await using dure = await open({ directory })
+  const blobs = dure.blobs('files')
+  expect(await blobs.get('expired')).toBeUndefined()
+  expect(await blobs.prune({ keepLast: 1 })).toEqual([])
+  expect((await rowsOf(dure, blobs, 'chunk/')).length).toBe(3)
+  expect((await rowsOf(dure, blobs, 'blob/')).length).toBe(1)
+  await expectContent(blobs, 'kept', second)
+})
+
+test('a watch resumes after an upload that is larger than the change feed', {
+  timeout: 120_000,
+}, async () => {
+  const directory = newDirectory()
+  await using before = await open({ directory })
+  const from = await before.store.cursor()
+  await before.keyspace('orders').put('a', 1)
+  await before.blobs('files').put('a', Array(33).fill(first))
+  await before.close()
+  await using after = await open({ directory })
+  await using watch = after.keyspace('orders').watch({ from })
+  expect((await watch[Symbol.asyncIterator]().next()).value).toMatchObject({ key: 'a' })
+})
+
+test('the virtual clock waits for a handler that starts the collector and then reads a file', async () => {
+  await using dure = await testDure({ realWaitMs: HOUR_MS })
+  const queue = dure.queue<number, unknown>('uploads')
+  await queue.work(() => dure.blobs('files').put('a', createReadStream(import.meta.filename)))
+  await queue.add(1)
+  const startMs = Date.now()
+  await dure.advance(HOUR_MS)
+  expect(await dure.blobs('files').get('a')).toMatchObject({ createdAtMs: startMs })
+})
+
+test("a cluster's node uploads like a remote client, and does not rely on its wall clock", () =>
+  inVirtualTime(async ({ start, advanceClock }) => {
+    const { dure, store } = start()
+    Reflect.set(store, 'guarantees', embeddedGuarantees)
+    const blobs = dure.blobs('files')
+    await blobs.put('a', first, { ttlMs: HOUR_MS })
+    advanceClock(24 * HOUR_MS)
+    await blobs.collect()
+    expect(dure.store.guarantees.engine).toBe('embedded')
+    expect((await rowsOf(dure, blobs, 'chunk/')).length).toBe(17)
+  }))

@@ -1,7 +1,14 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import { blobKeyspace } from '../../ports/key-value/blob-keys.ts'
-import type { CallOptions, KeyRange, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyRange,
+  KeyValueStore,
+  Operation,
+  StoredRow,
+} from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
@@ -38,8 +45,18 @@ export interface UploadRow extends Owner {
   readonly isInterrupted?: true
 }
 
+type Expiring = Pick<Manifest, 'expiresAtMs'>
+
 const padded = (number: number): string => String(number).padStart(DIGITS, '0')
 const isOwner = ({ key, id }: Owner): boolean => typeof key === 'string' && typeof id === 'string'
+
+/** The engine's name is not enough: a cluster's node serves HTTP, and collects, through an `embedded` store. */
+export function kindOf({
+  guarantees: { engine, durability },
+}: KeyValueStore): 'directory' | 'cluster' | 'other' {
+  if (engine === 'embedded' && durability === 'synced') return 'directory'
+  return engine === 'embedded' || engine === 'remote' ? 'cluster' : 'other'
+}
 
 export const parseOwner = ({ key, value }: StoredRow): UploadRow => parseRow<UploadRow>(key, value, isOwner)
 
@@ -113,7 +130,25 @@ export class BlobRows {
   /** Protects chunks from collection for at least `forMs`, as measured by the store. */
   setHold(id: string, forMs: number): Operation {
     if (forMs === 0) return { kind: 'delete', key: this.hold(id) }
-    return putJson(this.hold(id), {}, Math.min(Math.max(forMs, limits.ttlMsMin), limits.ttlMsMax))
+    const expiresAtMs = this.context.runtime.clock.wallMs() + forMs
+    return putJson(
+      this.hold(id),
+      { expiresAtMs },
+      Math.min(Math.max(forMs, limits.ttlMsMin), limits.ttlMsMax),
+    )
+  }
+
+  async readHold(id: string): Promise<Comparison & { readonly isHeld: boolean }> {
+    const key = this.hold(id)
+    const { value, version } = await this.context.store.get(key, this.call)
+    const hold = value && parseRow<Expiring>(key, value, () => true)
+    return { key, version, isHeld: hold !== undefined && !this.isOverdue(hold) }
+  }
+
+  /** The TTLs of a directory stop while it is closed, so there the wall clock of its only process also counts. */
+  isOverdue({ expiresAtMs = Number.POSITIVE_INFINITY }: Expiring): boolean {
+    const { store, runtime } = this.context
+    return kindOf(store) === 'directory' && expiresAtMs < runtime.clock.wallMs()
   }
 
   /** Hands chunks to the collector. The same commit must remove the manifest or the upload that owns them. */

@@ -3,7 +3,12 @@ import { compareBytes, concatBytes } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { checkResourceName, NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import { BLOB_KEYSPACE_PREFIX, blobKeyspace } from '../../ports/key-value/blob-keys.ts'
-import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyValueStore,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -21,7 +26,7 @@ import {
 } from '../keyspace/create-keyspace.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
-import { BlobRows, type Manifest, parseManifest, parseOwner } from './blob-rows.ts'
+import { BlobRows, kindOf, type Manifest, parseManifest, parseOwner } from './blob-rows.ts'
 import type {
   BlobInfo,
   BlobListOptions,
@@ -34,7 +39,7 @@ import type {
 } from './blob-types.ts'
 import { blobsNames, checkInteger, checkKey, checkPutOptions, putNames } from './check-arguments.ts'
 import { Chunker } from './chunker.ts'
-import { collect, collectOrWarn } from './collect.ts'
+import { collect, collectOnce, collectOrWarn } from './collect.ts'
 import { download, streamOf } from './download.ts'
 import { Upload } from './upload.ts'
 
@@ -47,10 +52,10 @@ interface VersionedManifest {
 }
 
 /** Other writes wait behind the bytes in flight, so a shared store gets few at a time. */
-function transferOf(engine: string): { readonly chunkBytes: number; readonly concurrency: number } {
+function transferOf(store: KeyValueStore): { readonly chunkBytes: number; readonly concurrency: number } {
   // Together they fit the log's reusable buffer.
-  if (engine === 'embedded') return { chunkBytes: 512 << 10, concurrency: 6 }
-  return { chunkBytes: 64 << 10, concurrency: engine === 'postgres' ? 1 : 4 }
+  if (kindOf(store) === 'directory') return { chunkBytes: 512 << 10, concurrency: 6 }
+  return { chunkBytes: 64 << 10, concurrency: store.guarantees.engine === 'postgres' ? 1 : 4 }
 }
 
 /**
@@ -108,7 +113,7 @@ export class Blobs<Metadata = unknown> {
     checkKey(key)
     const rows = this.#rows('put', options, putNames)
     checkPutOptions(options)
-    const { chunkBytes, concurrency } = transferOf(this.#context.store.guarantees.engine)
+    const { chunkBytes, concurrency } = transferOf(this.#context.store)
     const settings = { ...options, ...this.#retention, concurrency: options.concurrency ?? concurrency }
     const chunker = new Chunker(source, chunkBytes)
     try {
@@ -126,14 +131,15 @@ export class Blobs<Metadata = unknown> {
   /** Returns the current version of a blob, without reading its content. */
   async get(key: string, options: CallOptions = {}): Promise<StoredBlob<Metadata> | undefined> {
     checkKey(key)
-    const { manifest } = await this.#rows('get', options, callNames).readManifest(key)
-    if (manifest === undefined) return undefined
+    const rows = this.#rows('get', options, callNames)
+    const { manifest } = await rows.readManifest(key)
+    if (manifest === undefined || rows.isOverdue(manifest)) return undefined
     const read = (range: BlobReadOptions = {}): AsyncGenerator<Uint8Array, void> => {
-      const rows = this.#rows('stream', range, { start: true, end: true, ...callNames })
+      const chunks = this.#rows('stream', range, { start: true, end: true, ...callNames })
       const { start = 0, end = Number.MAX_SAFE_INTEGER } = range
       checkInteger('start', start, 0)
       checkInteger('end', end, start)
-      return download(rows, manifest, { start, end: Math.min(end, manifest.sizeBytes) })
+      return download(chunks, manifest, { start, end: Math.min(end, manifest.sizeBytes) })
     }
     return {
       ...(await this.#infoOf(manifest)),
@@ -162,9 +168,10 @@ export class Blobs<Metadata = unknown> {
     }
     for (;;) {
       const { manifest, version } = await rows.readManifest(key)
+      const exists = manifest !== undefined && !rows.isOverdue(manifest)
       if (manifest !== undefined && !(await this.#removeBlob(rows, { manifest, version }))) continue
       await this.#afterRemoval(rows)
-      return manifest !== undefined
+      return exists
     }
   }
 
@@ -213,7 +220,9 @@ export class Blobs<Metadata = unknown> {
     let count = 0
     for await (const page of pages) {
       for (const row of page) {
-        yield { manifest: parseManifest(row), version: row.version }
+        const manifest = parseManifest(row)
+        if (rows.isOverdue(manifest)) continue
+        yield { manifest, version: row.version }
         if (++count === limit) return
       }
     }
@@ -234,7 +243,7 @@ export class Blobs<Metadata = unknown> {
   }
 
   async #afterRemoval(rows: BlobRows): Promise<void> {
-    if (this.#retention.graceMs === 0) await collectOrWarn(rows)
+    await (this.#retention.graceMs === 0 ? collectOrWarn(rows) : collectOnce(rows))
   }
 
   async #createKeyspace(call: CallOptions): Promise<void> {

@@ -1,6 +1,5 @@
 import { detached } from '../../foundation/detached.ts'
-import type { Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { absent } from '../../ports/key-value/version.ts'
+import type { KeyValueStore, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { type BlockContext, housekeepingTimers, pause } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
@@ -8,7 +7,7 @@ import { closable } from '../core/graceful-close.ts'
 import { logOf } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { readPages } from '../core/rows/read-pages.ts'
-import { BlobRows, parseOwner } from './blob-rows.ts'
+import { BlobRows, kindOf, parseOwner } from './blob-rows.ts'
 import { listBlobStores } from './inspect.ts'
 
 const FIRST_COLLECTION_MS = 1_000
@@ -19,7 +18,7 @@ const DELETIONS_PER_COMMIT = 16
 /** Collects at intervals until the client is closed. */
 export function startCollector(context: BlockContext): void {
   // A cluster's leader collects for its clients, whose roles may not cover all blobs.
-  if (context.store.guarantees.engine === 'remote') return
+  if (kindOf(context.store) === 'cluster') return
   const closed = new AbortController()
   const { signal } = closed
   closable(context, 'blobs', { stop: async () => closed.abort(), release: () => {} })
@@ -58,6 +57,17 @@ export async function collectAll(context: BlockContext): Promise<number> {
 export const collectOrWarn = (rows: BlobRows): Promise<unknown> =>
   collect(rows).catch((error) => rows.call.signal?.aborted || warnOfFailure(rows.context, rows.where, error))
 
+const collectedNames = new WeakMap<KeyValueStore, Set<string>>()
+
+/** Collects once for each client and blob store, because a short-lived process never reaches its periodic collection. */
+export async function collectOnce(rows: BlobRows): Promise<void> {
+  const { store } = rows.context
+  const names = collectedNames.get(store) ?? new Set()
+  if (kindOf(store) === 'cluster' || names.has(rows.name)) return
+  collectedNames.set(store, names.add(rows.name))
+  await collectOrWarn(rows)
+}
+
 const warnOfFailure = (context: BlockContext, where: string, err: unknown): void =>
   logOf(context).warn(
     { event: 'retrying', where, err },
@@ -92,13 +102,10 @@ async function endIfAbandoned(rows: BlobRows, row: StoredRow): Promise<void> {
   const { store } = rows.context
   const { key, version } = row
   const upload = parseOwner(row)
-  const hold = rows.hold(upload.id)
-  if ((await store.get(hold, rows.call)).exists) return
+  const { isHeld, ...hold } = await rows.readHold(upload.id)
+  if (isHeld) return
   // A comparison fails if the upload has continued or finished meanwhile.
-  const comparisons = [
-    { key, version },
-    { key: hold, version: absent },
-  ]
+  const comparisons = [{ key, version }, hold]
   await store.commit(
     { comparisons, operations: [{ kind: 'delete', key }, ...rows.retire(upload, 0)] },
     rows.call,
@@ -108,11 +115,20 @@ async function endIfAbandoned(rows: BlobRows, row: StoredRow): Promise<void> {
 async function removeIfUnused(rows: BlobRows, row: StoredRow): Promise<void> {
   const { store } = rows.context
   const { key, id } = parseOwner(row)
-  // The queue's times come from clients' clocks. Only the store decides whether a TTL or a grace period has ended.
-  if ((await rows.readManifest(key)).manifest?.id === id) return
-  if ((await store.get(rows.hold(id), rows.call)).exists) return
+  // The queue's times come from clients' clocks. The manifest and the hold decide whether the chunks are needed.
+  const { manifest, version } = await rows.readManifest(key)
+  if (manifest?.id === id) {
+    if (!rows.isOverdue(manifest)) return
+    const comparisons = [{ key: rows.manifest(key), version }]
+    const operations: Operation[] = [
+      { kind: 'delete', key: rows.manifest(key) },
+      { kind: 'delete', key: rows.order(id, manifest.ordinal) },
+    ]
+    if (!(await store.commit({ comparisons, operations }, rows.call)).committed) return
+  }
+  if ((await rows.readHold(id)).isHeld) return
   for await (const operations of chunkDeletions(rows, id, 0)) await store.commit({ operations }, rows.call)
-  await store.delete(row.key, rows.call)
+  await store.commit({ operations: [rows.setHold(id, 0), { kind: 'delete', key: row.key }] }, rows.call)
 }
 
 /** Yields the commits that delete the chunks from the index `from` on, last first, so that a retry has less to do. */

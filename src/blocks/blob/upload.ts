@@ -111,7 +111,7 @@ export class Upload {
       }
     }
     if (this.#fence === undefined && !(await this.#claim(this.#owner, absent))) throw this.#lost()
-    // Free space before taking more. A short-lived process never reaches its periodic collection.
+    // Free space before taking more.
     await collectOrWarn(rows)
   }
 
