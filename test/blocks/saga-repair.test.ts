@@ -311,3 +311,37 @@ test('a cancellation in a transaction does not reach a later restart', async () 
   await saga.work()
   expect(await run.result()).toBe('s#1/x/a')
 })
+
+test.for([
+  { first: 'fails after its effect', heldMs: DAY / 2, effects: 1 },
+  { first: 'fails after its effect', heldMs: 3 * DAY, effects: 2 },
+  { first: 'is aborted after its effect', heldMs: 3 * DAY, effects: 2 },
+  { first: 'fails at once', heldMs: 3 * DAY, effects: 1 },
+])(
+  'a retry warns only if it can repeat an effect: $first, held for $heldMs ms',
+  async ({ first, heldMs, effects }) => {
+    const logger = recordingLogger()
+    await using dure = await testDure({ logger })
+    let isFixed = false
+    let count = 0
+    const pay = async ({ key, signal }: Step) => {
+      if (isFixed || first !== 'fails at once') await dure.transact(() => ++count, { idempotencyKey: key })
+      if (!isFixed && first.includes('aborted'))
+        await new Promise((end) => signal.addEventListener('abort', end))
+      return isFixed || bug()
+    }
+    const { run, result } = await held(dure, (steps) =>
+      Promise.all([
+        steps.step('pay', pay, { ...once, undo: () => {} }),
+        steps.sleep('pause', 1_000).then(() => steps.step('other', () => isFixed || bug(), once)),
+      ]),
+    )
+    expect((await run.state())!.error!.includes('a retry may repeat the effect of pay')).toBe(count > 0)
+    await dure.advance(heldMs)
+    isFixed = true
+    await run.retry()
+    await result()
+    expect(count).toBe(effects)
+    expect(logger.events().filter((event) => event === 'key-expired')).toHaveLength(effects - 1)
+  },
+)

@@ -78,12 +78,17 @@ export const guarantees: Guarantees<History> = {
   },
 }
 
-/** Whether a held step had its effect in an aborted attempt, and was retried after that idempotency record had expired. */
-function outlivesKey({ setup }: History, { instruction, attempts }: Action): boolean {
+/** Whether a held step had its effect in an aborted attempt, and was retried with a warning after its key had expired. */
+function outlivesKey({ setup, world }: History, { name, instruction, attempts }: Action): boolean {
   if (instruction.kind !== 'step' || instruction.effect !== 'transaction') return false
   const unknown = attempts.find((each) => each.outcome !== 'throws' && !hasSucceeded(each))
   const mayBeHeld = (setup.parent.onError ?? setup.child.onError) !== undefined
-  return mayBeHeld && unknown !== undefined && attempts.at(-1)!.endMs >= unknown.endMs + DAY_MS
+  if (!mayBeHeld || unknown === undefined) return false
+  const warning = `the step ${name.split(/[/#]/).at(-2)} may repeat the effect`
+  return attempts.some(
+    ({ start, end, endMs }) =>
+      endMs >= unknown.endMs + DAY_MS && world.trace.slice(start, end).some((line) => line.includes(warning)),
+  )
 }
 
 const isInChild = ({ name }: Action): boolean => name.split('/').length > 2

@@ -57,7 +57,7 @@ export async function compensateSteps(
     if (undo === undefined) return { kind: 'stuck', step: name, reason: missingCompensation(name, record) }
     const { sinceMs: firstMs, count } = record.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
-    const keys = new StepKeys(journal, name, 'undo')
+    const keys = new StepKeys(context, journal, name, 'undo')
     const span = stepSpan('undo', saga, id, name)
     const confirmation = new StepConfirmation(journal, name, () => ({ ...record, undo: 'done' }))
     const call = {

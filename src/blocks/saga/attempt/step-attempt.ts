@@ -15,7 +15,7 @@ import {
   TIMEOUT_MS,
 } from './call-handler.ts'
 import { StepConfirmation } from './step-confirmation.ts'
-import { StepKeys } from './step-keys.ts'
+import type { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 
 /** What a handler returned, or undefined if that cannot be stored. */
@@ -24,6 +24,7 @@ type Outcome = StepEnd | undefined
 export interface Attempt {
   readonly name: string
   readonly record: StepRecord
+  readonly keys: StepKeys
   readonly run: (step: Step) => unknown
   /** Runs a function in the async context of this step's handler, so that steps that it calls count as nested. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
@@ -43,14 +44,13 @@ export interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, record, run, enter, options, isFirst, isInternal, signal }: Attempt,
+  { name, record, keys, run, enter, options, isFirst, isInternal, signal }: Attempt,
 ): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
   const { failures = 0, untilMs: _, ...rest } = record
   const { saga, id } = journal.claimed
   const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
-  const keys = new StepKeys(journal, name, 'step')
   const span = stepSpan('step', saga, id, name)
   const ended = (end: StepEnd): StepRecord => ({
     ...rest,
@@ -121,7 +121,8 @@ export async function attemptStep(
         `result-not-confirmed saga ${saga}`,
       )
     const end = (isLate && returned) || confirmed || returned || logFailure(unstorable)
-    return { ...ended(end), keyUses: isFirst ? keys.uses : undefined }
+    const next = { ...ended(end), keyUses: isFirst ? keys.uses : undefined }
+    return 'failed' in end ? keys.withUseTime(next) : next
   }
   if (confirmed !== undefined) {
     logAfterConfirmation(context, journal.claimed, name, called.error)
@@ -133,7 +134,7 @@ export async function attemptStep(
   const policy = new FailurePolicy(context, { kind: 'step', where }, options)
   const decision = policy.decide(await policy.requestedAction(error, step), { counted: call.attempt })
   const { message, details } = failureOf(context, error)
-  const next = { ...rest, failures: decision.counts.counted, error: message }
+  const next = { ...keys.withUseTime(rest), failures: decision.counts.counted, error: message }
   if (decision.action !== 'retry') return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
   if (!decision.isSnoozed)
     logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })

@@ -1,7 +1,11 @@
 import { limits } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
 import { type KeyScope, keyScopes } from '../../core/key-scope.ts'
+import { logOf } from '../../core/monitor.ts'
+import { dateOf } from '../../schedule/due-times.ts'
 import type { Journal } from '../storage/journal.ts'
 import { fitKey, identityOf, type StepRecord, stepKey } from '../storage/saga-rows.ts'
+import { DAY_MS } from '../storage/used-id.ts'
 
 /** The most key uses that a step's record lists. */
 const USES_MAX = 16
@@ -15,18 +19,36 @@ export class StepKeys implements KeyScope {
   readonly key: string
   readonly undoKey: string
   readonly isUndo: boolean
+  readonly #context: BlockContext
   readonly #journal: Journal
   readonly #name: string
   readonly #outer = keyScopes.getStore()
   /** The stored keys, by target and given key. */
   readonly #uses = new Map<string, string>()
+  /** When an earlier attempt may have used the key. */
+  readonly #earlierAtMs: number | undefined
+  #usedAtMs: number | undefined
 
-  constructor(journal: Journal, name: string, phase: 'step' | 'undo') {
+  constructor(context: BlockContext, journal: Journal, name: string, phase: 'step' | 'undo') {
+    this.#context = context
     this.#journal = journal
     this.#name = name
     this.isUndo = phase === 'undo'
     this.key = stepKey(journal.claimed.saga, journal.claimed.id, name, journal)
     this.undoKey = fitKey(`undo:${this.key}`)
+    const record = journal.steps.get(name)
+    // A lost or interrupted attempt could not record its use of the key.
+    const isUnknown = journal.claimed.isRecovered || journal.run.interrupted !== undefined
+    this.#earlierAtMs = this.isUndo
+      ? record?.undoFailures?.sinceMs
+      : (record?.keyUsedAt ?? (isUnknown ? record?.beganAt : undefined))
+  }
+
+  /** Adds `keyUsedAt` after an attempt that did not succeed. A handler that still runs may yet use its key. */
+  withUseTime(record: StepRecord): StepRecord {
+    const isRunning = [...this.#journal.claimed.handlers].some(({ step }) => step === this.#name)
+    const pendingAtMs = isRunning ? this.#context.runtime.clock.wallMs() : undefined
+    return { ...record, keyUsedAt: this.#earlierAtMs ?? this.#usedAtMs ?? pendingAtMs }
   }
 
   /** The value for `StepRecord.keyUses`. Undefined if there are too many. */
@@ -38,6 +60,8 @@ export class StepKeys implements KeyScope {
     const own = this.#ownKeyIn(key)
     if (own === undefined) return this.#outer?.use(target, key, row) ?? key
     const { run, steps, claimed } = this.#journal
+    // A key that a row lists does not expire before that row.
+    if (row === undefined && this.#usedAtMs === undefined) this.#recordFirstUse()
     claimed.keyTargets.add(
       target.startsWith('+') ? target + key.slice(0, key.indexOf(own)) + own : (row ?? target),
     )
@@ -60,6 +84,17 @@ export class StepKeys implements KeyScope {
     return this.#uses.get(target + id) ?? this.#inRun(id)
   }
 
+  #recordFirstUse(): void {
+    this.#usedAtMs = this.#context.runtime.clock.wallMs()
+    if (this.#earlierAtMs === undefined || this.#usedAtMs < this.#earlierAtMs + DAY_MS) return
+    const { saga, id } = this.#journal.claimed
+    const where = `saga ${saga}/${id}`
+    logOf(this.#context).warn(
+      { event: 'key-expired', where, step: this.#name },
+      `${where}: the ${this.isUndo ? 'compensation of' : 'step'} ${this.#name} may repeat the effect of an attempt from over a day ago, because idempotency keys expire: check for a duplicate, and prefer tx.confirm(step)`,
+    )
+  }
+
   #ownKeyIn(key: string): string | undefined {
     return [this.undoKey, this.key].find((own) => key.includes(own))
   }
@@ -68,6 +103,16 @@ export class StepKeys implements KeyScope {
     const { run } = this.#journal
     return run.isIdReused ? withSuffix(key, `~${identityOf(run)}`) : key
   }
+}
+
+/** Tells the operator of a held run until when a retry is deduplicated. Empty if no step depends on that. */
+export function describeKeyExpiry({ steps }: Journal, failed: readonly number[]): string {
+  const open = [...steps]
+    .filter(([, { keyUsedAt, end, order }]) => keyUsedAt !== undefined && (!end || failed.includes(order)))
+    .sort(([, left], [, right]) => left.order - right.order)
+  if (open.length === 0) return ''
+  const expiry = dateOf(Math.min(...open.map(([, { keyUsedAt }]) => keyUsedAt!)) + DAY_MS).toISOString()
+  return ` (after ${expiry}, a retry may repeat the effect of ${open[0]![0]}, because its idempotency key expires: then skip that step, or retry from it to run its undo first)`
 }
 
 const withSuffix = (key: string, suffix: string): string =>

@@ -3,6 +3,7 @@ import { DEFAULT_ATTEMPTS } from '../../core/failure-policy.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
+import { StepKeys } from '../attempt/step-keys.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
@@ -72,6 +73,7 @@ async function attemptAndStore(
   const attempt = {
     name,
     record: { ...before, lagMs, isAttempting: isSuspect ? false : undefined },
+    keys: new StepKeys(scheduler.context, scheduler.journal, name, 'step'),
     run: wasLost ? throwLost : run,
     isInternal: isInternal || wasLost,
     isFirst,
@@ -94,7 +96,7 @@ async function attemptAndStore(
       attemptStep(scheduler.context, scheduler.journal, attempt),
     )
     if (attempted === undefined) {
-      scheduler.aborted.set(name, before)
+      scheduler.aborted.set(name, attempt.keys.withUseTime(before))
       return before
     }
     const next = scheduler.completions.ranked(call, attempted)

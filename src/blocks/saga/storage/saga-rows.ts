@@ -192,6 +192,8 @@ export interface StepRecord {
   readonly child?: { readonly saga: string; readonly id: string }
   /** Every use of the step's key in a call of Dure, as target and key. Absent if they are not all known. */
   readonly keyUses?: readonly string[] | undefined
+  /** When an attempt that did not succeed first passed, or may have passed, the step's key to Dure. */
+  readonly keyUsedAt?: number | undefined
   /** Whether an attempt has begun and not ended. Recorded only once a worker has lost its claim at this step. */
   readonly isAttempting?: boolean | undefined
 }

@@ -9,7 +9,7 @@ import { type RunRecord, rowKey, usedIdQueueOf } from './saga-rows.ts'
 // id to scope its keys (`step/step-keys.ts`).
 
 /** The retention of idempotency records, except for the ids of jobs and sagas, and the keys of messages. */
-const DAY_MS = 24 * 60 * 60_000
+export const DAY_MS = 24 * 60 * 60_000
 const TARGETS_MAX = 100
 
 /** Adds the targets to which steps have passed their keys during the current claim. */

@@ -103,7 +103,11 @@ export class Execution implements Steps {
   async prepareHold(error: unknown): Promise<number[]> {
     const { journal, aborted, handledFailures } = this.#scheduler
     // An aborted attempt may have had its effect, so its step needs a record to keep its key and its order.
-    for (const [name, record] of aborted) if (!journal.steps.has(name)) await journal.write(name, record)
+    for (const [name, record] of aborted) {
+      const stored = journal.steps.get(name)
+      if (stored === undefined || stored.keyUsedAt !== record.keyUsedAt)
+        await journal.write(name, { ...(stored ?? record), keyUsedAt: record.keyUsedAt })
+    }
     const causes = new Set(failedStepsIn(error))
     const failed = [...journal.steps].filter(([, record]) => hasFailed(record))
     const open = new Set(

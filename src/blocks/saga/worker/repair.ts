@@ -38,6 +38,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
         beganAt,
         inside,
         locks,
+        keyUsedAt: record.keyUsedAt,
         ...(child ? { round: (round ?? 0) + 1 } : { round, ...(undo && { undo }) }),
       }
       const fields = jobs === undefined ? {} : await reopenJobs(context, fanOutId(claimed, jobs), jobs)

@@ -5,6 +5,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
+import { describeKeyExpiry } from '../attempt/step-keys.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
 import { markRepaired, NEVER, type RunRecord } from '../storage/saga-rows.ts'
@@ -94,6 +95,7 @@ export class StuckSagas {
       reason += ` (onError threw: ${errorText(thrown)})`
     }
     const failed = await execution.prepareHold(error)
+    reason += describeKeyExpiry(journal, failed)
     // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
     const earlier = new Set(journal.run.repaired?.earlier)
     const isRetried = failed.length > 0 && failed.every((order) => earlier.delete(order))
