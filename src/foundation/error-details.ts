@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import { described } from './text/described.ts'
 import { redactPasswords } from './text/redact.ts'
 
@@ -46,7 +47,8 @@ interface Bounds {
 
 function detailsOf(thrown: unknown, bounds: Bounds, causesLeft: number): ErrorDetails {
   const { charactersMax, omitsStacks } = bounds
-  const [name, stack, cause] = ['name', 'stack', 'cause'].map((each) => fieldOf(thrown, each))
+  const name = nameOf(thrown)
+  const [stack, cause] = ['stack', 'cause'].map((each) => fieldOf(thrown, each))
   const labelMax = Math.min(charactersMax, LABEL_CHARACTERS_MAX)
   const code = codeOf(thrown)
   return {
@@ -59,6 +61,14 @@ function detailsOf(thrown: unknown, bounds: Bounds, causesLeft: number): ErrorDe
       : {}),
   }
 }
+
+/** A subclass of `Error` that sets no `name` is named after its class, so that a stored copy can be recognized. */
+function nameOf(thrown: unknown): unknown {
+  return (isUnnamed(thrown) && fieldOf(fieldOf(thrown, 'constructor'), 'name')) || fieldOf(thrown, 'name')
+}
+
+export const isUnnamed = (thrown: unknown): boolean =>
+  types.isNativeError(thrown) && fieldOf(thrown, 'name') === 'Error'
 
 /**
  * Shortens a stack trace. The message at its start is truncated separately, so that a long one does not push out the

@@ -345,3 +345,35 @@ test.for([
     expect(logger.events().filter((event) => event === 'key-expired')).toHaveLength(effects - 1)
   },
 )
+
+class Rejected extends Error {}
+const isRejected = (error: unknown): boolean =>
+  error instanceof Rejected ||
+  (error instanceof Error && (error.name === Rejected.name || isRejected(error.cause)))
+
+test.for(['function', 'step', 'job', 'child'] as const)(
+  'the onError of the guide recognizes an error of a %s',
+  async (origin) => {
+    await using dure = await open()
+    const fail = (isBug: boolean) => (isBug ? bug() : Promise.reject(new Rejected('empty')))
+    const queue = dure.queue<boolean>('q')
+    const step = (steps: Steps, isBug: boolean) => steps.step('a', () => fail(isBug), once)
+    const child = dure.saga('c', step)
+    const bodies: Record<typeof origin, (steps: Steps, isBug: boolean) => unknown> = {
+      function: (_, isBug) => fail(isBug),
+      step,
+      job: (steps, isBug) => steps.jobs('a', queue, [isBug]),
+      child: (steps, isBug) => steps.call('a', child, isBug),
+    }
+    const saga = dure.saga('s', bodies[origin], {
+      onError: (error) => (isRejected(error) ? 'undo' : 'stuck'),
+    })
+    await Promise.all([saga.work(), child.work(), queue.work(({ data }) => fail(data), once)])
+    const runs = [await saga.start(false, { id: 'rejected' }), await saga.start(true, { id: 'bug' })]
+    await dure.advance(MINUTE)
+    expect(await Promise.all(runs.map((run) => run.state()))).toMatchObject([
+      { state: 'undone', error: expect.not.stringContaining('Rejected') },
+      { state: 'stuck' },
+    ])
+  },
+)

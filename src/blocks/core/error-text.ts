@@ -1,4 +1,4 @@
-import { errorDetails } from '../../foundation/error-details.ts'
+import { errorDetails, isUnnamed } from '../../foundation/error-details.ts'
 
 /**
  * Maximum length of an error summary. Summaries are kept short because one is stored each time a job or an event fails.
@@ -11,7 +11,7 @@ const CHARACTERS_MAX = 2_000
  */
 export function errorText(error: unknown): string {
   const { name, message, cause } = errorDetails(error)
-  const isPlain = message !== '' && (name === 'Error' || name === 'DureError')
+  const isPlain = message !== '' && (name === 'Error' || name === 'DureError' || isUnnamed(error))
   const own = isPlain ? message : `${name}: ${message}`
   // Include the cause's message, because an error such as `fetch failed` gives its real reason only there.
   const reason = cause?.stack === undefined ? undefined : cause.message || cause.code
