@@ -116,6 +116,27 @@ test('a burst of misses fills the cache, although the busy store takes longer th
     expect(a.logger.events()).toEqual([])
   }))
 
+test.for([
+  [500, []],
+  [2_000, ['cache-bypassed']],
+] as const)('a burst of %i misses on a store that commits in batches logs %j', ([length, events]) =>
+  withCaches({}, async ({ a, b, sleep, timed }) => {
+    const commit = a.store.commit.bind(a.store)
+    let inFlight = 0
+    a.store.commit = async (...args) => {
+      inFlight++
+      await sleep(1)
+      await sleep(2 * inFlight)
+      inFlight--
+      return commit(...args)
+    }
+    const calls = Array.from({ length }, (_, i) => a.cache.getOrCompute(`${i}`, () => i))
+    expect((await timed(Promise.all(calls)))[1]).toBeLessThan(6)
+    expect(await b.cache.get('499')).toBe(499)
+    expect(a.logger.events().slice(0, 1)).toEqual(events)
+  }),
+)
+
 test('a caller that waits for another process notices an outage', () =>
   withCaches({}, async ({ a, b, slow, sleep, timed }) => {
     void b.cache.getOrCompute('k', slow(30_000, 'far'))

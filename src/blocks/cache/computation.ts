@@ -60,8 +60,9 @@ export class Computation implements SharedComputation {
     const { state, settings } = this.#store
     const { key, replaces: version } = this.#options
     if (version === undefined || state.writes.isOpen) return undefined
-    const acquiring = this.#claim.acquire({ key: rowKey(state.name, 'value', key), version })
-    const isHeld = await state.writes.wait(acquiring, settings.storeTimeoutMs)
+    const acquire = (): Promise<boolean> =>
+      this.#claim.acquire({ key: rowKey(state.name, 'value', key), version })
+    const isHeld = await state.writes.enqueue(acquire, settings.storeTimeoutMs)
     // A claim that commits late may follow a `delete` that the function precedes, so it must not be used.
     // The outage is already logged, and the claim expires if this fails.
     if (isHeld === undefined) void this.#claim.release().catch(() => undefined)

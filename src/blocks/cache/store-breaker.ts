@@ -8,6 +8,9 @@ import { logOf } from '../core/monitor.ts'
 const PROBE_INTERVAL_MS = 500
 /** A timeout takes several timers, so that responses are still read after a computation has blocked the event loop. */
 const CHECKS = 4
+const LANES = 64
+/** The longest wait for a lane, as a multiple of the timeout. */
+const QUEUE_TIMEOUTS = 10
 
 const isOutage = (error: unknown): boolean => isTransient(error) || hasCode(error, 'disk')
 
@@ -23,6 +26,8 @@ interface BreakerOptions {
 export class StoreBreaker {
   isOpen = false
   #responses = 0
+  /** The last request of each lane, oldest first. */
+  readonly #lanes: Promise<unknown>[] = []
   readonly #context: BlockContext
   readonly #options: BreakerOptions
 
@@ -55,6 +60,25 @@ export class StoreBreaker {
         }, reject)
       if (this.isOpen) resolve(undefined)
     }).catch((error: unknown) => this.failed(error, timeoutMs))
+  }
+
+  /**
+   * Like `wait`, with few requests in flight. The store would commit a whole burst as one batch, and its silence
+   * meanwhile would look like an outage. Nothing is sent while the breaker is open.
+   */
+  enqueue<Result>(send: () => Promise<Result>, timeoutMs: number): Promise<Result | undefined> {
+    const { clock } = this.#context.runtime
+    const waitMsMax = QUEUE_TIMEOUTS * timeoutMs
+    const untilMs = clock.monotonicMs() + waitMsMax
+    const run = async (): Promise<Result | undefined> => {
+      if (!this.isOpen && clock.monotonicMs() > untilMs)
+        this.failed(new DureError('overloaded', `misses have queued for over ${waitMsMax} ms`), timeoutMs)
+      return this.isOpen ? undefined : this.wait(send(), timeoutMs)
+    }
+    // The error of the previous request goes to its own caller.
+    const result = this.#lanes.length < LANES ? run() : this.#lanes.shift()!.then(run, run)
+    this.#lanes.push(result)
+    return result
   }
 
   /** Opens the breaker for an outage. Rethrows any other error, such as a missing role. */
