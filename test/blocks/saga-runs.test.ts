@@ -61,6 +61,33 @@ test('a page reads as many rows from 600 runs as from 120, once a worker has ver
   expect(costs[1]).toBe(costs[0])
 })
 
+test('running and undoing runs are listed without reading the suspended ones, and the reverse', async () => {
+  await using dure = await open()
+  const saga = dure.saga('open', (steps, durationMs: number) => steps.sleep('pause', durationMs))
+  await completeIndex(dure, saga.name)
+  const worker = await saga.work()
+  for (const id of ['a', 'b']) await saga.start(5_000, { id, key: id })
+  await (await saga.start(0, { id: 'c' })).result()
+  for (let n = 100; n < 250; n++) await saga.start(DAY, { id: `w${n}`, key: 'a' })
+  await dure.advance(1_000)
+  await worker.close()
+  await dure.advance(5_000)
+  await saga.get('c').cancel()
+  await saga.get('w100').send('wake')
+  const expectPage = async (options: Parameters<typeof idsOf>[1], ids: string[]) =>
+    expect(
+      await countRowsRead(dure, async () => expect(await idsOf(saga, options)).toEqual(ids)),
+    ).toBeLessThan(20)
+  await expectPage({ state: 'running' }, ['a', 'b', 'w100'])
+  await expectPage({ state: 'running', key: 'a', newestFirst: true }, ['w100', 'a'])
+  await expectPage({ state: 'undoing', newestFirst: true }, ['c'])
+  let after: string | undefined
+  for await (const run of saga.list({ state: 'running', newestFirst: true, limit: 2 })) after = run.cursor
+  await expectPage({ state: 'running', newestFirst: true, after }, ['a'])
+  for (let n = 0; n < 50; n++) await saga.start(0, { id: `x${n}` })
+  await expectPage({ state: 'waiting', newestFirst: true, limit: 2 }, ['w249', 'w248'])
+})
+
 test('a purge that is interrupted at any commit can be repeated', async () => {
   await using dure = await open()
   await using app = await documentPipeline(dure)

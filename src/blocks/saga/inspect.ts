@@ -20,14 +20,13 @@ import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
-import { isPosition, lastPartOf, positionOf } from './storage/run-index.ts'
+import { isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
 import {
   awaitsRepair,
   identityOf,
   isCancelled,
   logRange,
   NEVER,
-  PHASES,
   type Phase,
   parseQueueName,
   REPAIR_MARKER,
@@ -179,8 +178,8 @@ async function* candidates(
   { state, key, after, newestFirst, limit = Number.POSITIVE_INFINITY, signal, timeoutMs }: ListSagasOptions,
   consistency?: ReadOptions['consistency'],
 ): AsyncGenerator<SagaSummary> {
-  const lists = state === 'waiting' ? (['running', 'undoing'] as const) : state && [state]
-  const query = { saga, lists: lists ?? PHASES, key, after, limit, call: { signal, timeoutMs, consistency } }
+  const lists = state === undefined ? STATE_LISTS : [state]
+  const query = { saga, lists, key, after, limit, call: { signal, timeoutMs, consistency } }
   for await (const found of (newestFirst ? newestRuns : runsById)(context, query))
     yield {
       ...summaryOf(context, found),
@@ -412,8 +411,7 @@ export function summaryOf(
   const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
   const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
-  const isActive = phase === 'running' || phase === 'undoing'
-  const isWaiting = isActive && dueAt > runtime.clock.wallMs()
+  const isWaiting = listOf(record) === 'waiting' && dueAt > runtime.clock.wallMs()
   return {
     saga,
     id,

@@ -22,16 +22,20 @@ import {
   isComplete,
   isUnlisted,
   lastPartOf,
+  listOf,
   positionOf,
   type RunList,
+  STATE_LISTS,
   sentinelKey,
 } from './run-index.ts'
-import { NEVER, PHASES, queueOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { NEVER, queueOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 const SCAN_ROWS = 500
 const RUNS_PER_READ = 100
 /** Up to this many index entries are sorted by id. With more matches, a scan finds a page sooner. */
 const SORTED_MAX = 5_000
+/** With this many due timers, a search of all suspended runs finds a page sooner. */
+const WOKEN_MAX = 1_000
 const SAMPLE_ROWS = 8
 
 export interface FoundRun {
@@ -52,14 +56,20 @@ interface RunQuery {
   /** How many runs the caller expects to need. */
   readonly limit: number
   readonly call: ReadOptions
+  /** The positions of further matches, which are not in `lists`. */
+  readonly woken?: readonly string[]
 }
 
 /** Yields the runs that may match, sorted by id. */
 export async function* runsById(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
   const { saga, lists, key, after = '', limit, call } = query
-  const isFiltered = key !== undefined || lists.length < PHASES.length
+  const isFiltered = key !== undefined || lists.length < STATE_LISTS.length
   if (isFiltered && (await canUseIndex(context, query))) {
-    const positions = await readIndex(context.store, { ...query, after: undefined, limit: SORTED_MAX })
+    const positions = await readIndex(context.store, {
+      ...(await withWoken(context, query)),
+      after: undefined,
+      limit: SORTED_MAX,
+    })
     const ids = sorted([after, ...positions.map(idAt)])
     if (positions.length < SORTED_MAX)
       return yield* readRuns(context.store, saga, ids.slice(ids.indexOf(after) + 1), call)
@@ -79,14 +89,30 @@ export async function* newestRuns(context: BlockContext, query: RunQuery): Async
   const usesIndex =
     (await canUseIndex(context, query)) ||
     (query.lists.includes('failed') && (await hasManyRuns(store, query)))
+  const source = usesIndex ? await withWoken(context, query) : query
   for (let { after, limit } = query; ; limit *= 2) {
     limit = Math.min(limit, RUNS_PER_READ)
-    const page = new Set(await (usesIndex ? readIndex : scanPositions)(store, { ...query, after, limit }))
+    const page = new Set(await (usesIndex ? readIndex : scanPositions)(store, { ...source, after, limit }))
     for await (const found of readRuns(store, query.saga, [...new Set([...page].map(idAt))], query.call))
       if (page.has(positionIn(query, found) ?? '')) yield found
     if (!usesIndex || page.size < limit) return
     after = [...page].at(-1)
   }
+}
+
+/** Extends a query for running or undoing runs to those in the `waiting` list whose time has come. */
+async function withWoken({ store, runtime }: BlockContext, query: RunQuery): Promise<RunQuery> {
+  const { saga, lists, call } = query
+  if (lists.some((list) => list !== 'running' && list !== 'undoing')) return query
+  const after = positionOf(runtime.clock.wallMs() + 1, '')
+  const timers = await readIndex(store, { saga, lists: ['timer'], after, limit: WOKEN_MAX, call })
+  if (timers.length === WOKEN_MAX) return { ...query, lists: ['waiting', ...lists] }
+  const woken: string[] = []
+  for await (const found of readRuns(store, saga, timers.map(idAt), call)) {
+    const position = positionIn(query, found)
+    if (position !== undefined) woken.push(position)
+  }
+  return { ...query, woken }
 }
 
 async function hasManyRuns(store: KeyValueStore, { saga, call }: RunQuery): Promise<boolean> {
@@ -96,22 +122,26 @@ async function hasManyRuns(store: KeyValueStore, { saga, call }: RunQuery): Prom
 
 function positionIn({ lists, key }: RunQuery, { id, run }: FoundRun): string | undefined {
   if (key !== undefined && run.group !== key) return undefined
-  if (lists.includes(run.phase)) return positionOf(run.startedAt, id)
+  if (lists.includes(run.phase) || lists.includes(listOf(run))) return positionOf(run.startedAt, id)
   return lists.includes('failed') && hasFailed(run) ? positionOf(run.endedAt!, id) : undefined
 }
 
 async function readIndex(
   store: KeyValueStore,
-  { saga, lists, key, after, limit, call }: RunQuery,
+  { saga, lists, key, after, limit, call, woken = [] }: RunQuery,
 ): Promise<string[]> {
   const rows: StoredRow[] = []
   // The lists are read in the order in which a run moves through them, so that it is not missed while it moves.
-  for (const list of lists) {
+  // It moves both to and from `waiting`, so that list is read again after the other open runs.
+  const isMixed = lists.includes('waiting')
+  for (const list of lists.flatMap((each): RunList[] =>
+    isMixed && each === 'undoing' ? [each, 'waiting'] : [each],
+  )) {
     const { from, to } = prefixRange(entryKey(saga, key, list))
     const range = { from, to: after === undefined ? to : entryKey(saga, key, list, after) }
     rows.push(...(await readPage(store, range, { ...call, limit, reverse: true })))
   }
-  return sorted(rows.map((row) => lastPartOf(row.key)))
+  return sorted([...rows.map((row) => lastPartOf(row.key)), ...woken.filter((each) => follows(each, after))])
     .reverse()
     .slice(0, limit)
 }
@@ -120,14 +150,13 @@ async function scanPositions(store: KeyValueStore, query: RunQuery): Promise<str
   const positions: string[] = []
   for await (const found of scanRuns(store, query.saga, query.call)) {
     const position = positionIn(query, found)
-    if (
-      position !== undefined &&
-      (query.after === undefined || compareBytes(utf8(position), utf8(query.after)) < 0)
-    )
-      positions.push(position)
+    if (position !== undefined && follows(position, query.after)) positions.push(position)
   }
   return sorted(positions).reverse()
 }
+
+const follows = (position: string, after: string | undefined): boolean =>
+  after === undefined || compareBytes(utf8(position), utf8(after)) < 0
 
 /** Sorts distinct strings in the order of the store's keys. */
 const sorted = (parts: readonly string[]): string[] =>

@@ -18,7 +18,7 @@ import { markUsedId } from './used-id.ts'
  * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
  * result, inbox, state and queue row, its index entries, the marker of its id, and its tombstone.
  */
-const ROWS_PER_COMMIT = limits.commitOperationsMax - 20
+const ROWS_PER_COMMIT = limits.commitOperationsMax - 23
 
 /**
  * Deletes all rows of an ended saga. Its queue row goes last, so that another process can find the saga and finish an

@@ -4,10 +4,18 @@ import type { KeyValueStore, Operation, ReadOptions } from '../../../ports/key-v
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { encodeJob, jobKey } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
-import { endedQueueOf, isCancelled, PHASES, type Phase, type RunRecord, rowKey } from './saga-rows.ts'
+import { endedQueueOf, isCancelled, NEVER, PHASES, type Phase, type RunRecord, rowKey } from './saga-rows.ts'
 
-/** The index lists the runs of each phase by start time, and the `failed` ones also by end time. */
-export type RunList = Phase | 'failed'
+/** Each run is in one of these lists, by start time. */
+export const STATE_LISTS: readonly StateList[] = ['waiting', ...PHASES]
+type StateList = Phase | 'waiting'
+
+/** `failed` lists the failed runs by end time, and `timer` the `waiting` ones by due time. */
+export type RunList = StateList | 'failed' | 'timer'
+
+/** Nothing is written when a suspended run becomes due, so it stays in `waiting`. Its `timer` entry then reveals it. */
+export const listOf = ({ phase, waitsFor }: RunRecord): StateList =>
+  (phase === 'running' || phase === 'undoing') && waitsFor !== undefined ? 'waiting' : phase
 
 const TIME_DIGITS = 12
 
@@ -25,11 +33,19 @@ export const entryKey = (saga: string, group: string | undefined, list: RunList,
 
 export const hasFailed = (run: RunRecord): boolean => run.phase === 'undone' && !isCancelled(run)
 
-export function entriesOf(saga: string, id: string, run: RunRecord): Uint8Array[] {
-  const { group, phase, startedAt, endedAt = startedAt } = run
-  const keys = [entryKey(saga, undefined, phase, positionOf(startedAt, id))]
-  if (group !== undefined) keys.push(entryKey(saga, group, phase, positionOf(startedAt, id)))
-  if (hasFailed(run)) keys.push(entryKey(saga, undefined, 'failed', positionOf(endedAt, id)))
+export function entriesOf(
+  saga: string,
+  id: string,
+  run: RunRecord,
+  list: StateList = listOf(run),
+): Uint8Array[] {
+  const { group, dueAt, startedAt, endedAt = startedAt } = run
+  const keys = [entryKey(saga, undefined, list, positionOf(startedAt, id))]
+  if (group !== undefined) keys.push(entryKey(saga, group, list, positionOf(startedAt, id)))
+  if (list === 'undone' && !isCancelled(run))
+    keys.push(entryKey(saga, undefined, 'failed', positionOf(endedAt, id)))
+  if (list === 'waiting' && dueAt !== NEVER)
+    keys.push(entryKey(saga, undefined, 'timer', positionOf(dueAt, id)))
   return keys
 }
 
@@ -37,17 +53,19 @@ export const putEntry = (key: Uint8Array): Operation => ({ kind: 'put', key, val
 
 /** If an earlier release has changed the run's phase, its entries may be in any list. */
 export const deleteEntries = (saga: string, id: string, run: RunRecord): Operation[] =>
-  (run.indexedPhase === run.phase ? [run.phase] : PHASES)
-    .flatMap((phase) => entriesOf(saga, id, { ...run, phase }))
+  (run.indexedPhase === listOf(run) ? [run.indexedPhase] : STATE_LISTS)
+    .flatMap((list) => entriesOf(saga, id, run, list))
     .map((key) => ({ kind: 'delete', key }))
 
-export const asIndexed = (run: RunRecord): RunRecord => ({ ...run, indexedPhase: run.phase })
+export const asIndexed = (run: RunRecord): RunRecord => ({ ...run, indexedPhase: listOf(run) })
 
 /** Returns the write of a run's state, followed by the changes to the index. */
 export function putRun(saga: string, id: string, run: RunRecord, previous?: RunRecord): Operation[] {
   const value = utf8(JSON.stringify(asIndexed(run)))
   const put: Operation = { kind: 'put', key: rowKey(saga, 'run', id), value }
-  if (previous?.phase === run.phase && previous.indexedPhase === run.phase) return [put]
+  const list = listOf(run)
+  const isInList = previous?.indexedPhase === list && listOf(previous) === list
+  if (isInList && (list !== 'waiting' || previous.dueAt === run.dueAt)) return [put]
   const removed = previous === undefined ? [] : deleteEntries(saga, id, previous)
   return withoutRepeats([put, ...removed, ...entriesOf(saga, id, run).map(putEntry)])
 }
@@ -58,7 +76,7 @@ export async function isUnlisted(
   { saga, id, run }: { readonly saga: string; readonly id: string; readonly run: RunRecord },
   options?: ReadOptions,
 ): Promise<boolean> {
-  if (run.indexedPhase === run.phase) return false
+  if (run.indexedPhase === listOf(run)) return false
   return (await getMany(store, entriesOf(saga, id, run), options)).some(({ exists }) => !exists)
 }
 

@@ -43,8 +43,8 @@ export interface RunRecord {
   readonly scopesUndo?: true
   readonly version: number
   readonly phase: Phase
-  /** The phase under which the index lists the run. It differs from `phase` only after a write of an earlier release. */
-  readonly indexedPhase?: Phase
+  /** The list of the index that has the run. It differs from `listOf(run)` only after a write of an earlier release. */
+  readonly indexedPhase?: Phase | 'waiting'
   /** The sagas that `steps.call` has started, also in steps that are no longer in the journal. */
   readonly childSagas?: readonly string[]
   readonly startedAt: number

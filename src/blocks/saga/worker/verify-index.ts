@@ -13,10 +13,11 @@ import {
   isComplete,
   lastPartOf,
   putEntry,
+  STATE_LISTS,
   sentinelKey,
   sentinelValue,
 } from '../storage/run-index.ts'
-import { PHASES, rowKey } from '../storage/saga-rows.ts'
+import { rowKey } from '../storage/saga-rows.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { SagaTask } from './saga-task.ts'
 
@@ -75,10 +76,12 @@ export async function verifyIndex(
 
 /** Deletes the entries that an earlier release left behind when it removed runs with this key. */
 export async function deleteStaleEntries(store: KeyValueStore, saga: string, key: string): Promise<void> {
-  const failed = prefixRange(entryKey(saga, undefined, 'failed'))
-  for await (const page of readPages(store, failed, { limit: RUNS_PER_COMMIT }))
-    while (!(await repair(store, saga, 'list', page)));
-  for (const phase of PHASES) {
+  for (const list of ['failed', 'timer'] as const)
+    for await (const page of readPages(store, prefixRange(entryKey(saga, undefined, list)), {
+      limit: RUNS_PER_COMMIT,
+    }))
+      while (!(await repair(store, saga, 'list', page)));
+  for (const phase of STATE_LISTS) {
     const range = prefixRange(entryKey(saga, key, phase))
     for await (const page of readPages(store, range, { limit: RUNS_PER_COMMIT })) {
       const unkeyed = page.map((row) => ({
