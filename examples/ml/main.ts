@@ -79,7 +79,7 @@ async function promoteOnNode1(): Promise<void> {
     say(`the registry promotes version ${next}`)
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    say(`the registry refuses to promote version ${next} (outcome: ${error.outcome})`)
+    say(`the registry cannot promote version ${next} without a majority`)
   }
 }
 
