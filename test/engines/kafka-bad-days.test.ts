@@ -112,7 +112,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
       await expect.poll(() => topic.groups(), patiently).toMatchObject([{ events: 0 }])
     }
     child.kill('SIGCONT')
-    expect((await lines.next()).value).toBe('lease-lost')
+    expect((await lines.next()).value ?? { exited: await exited }).toBe('lease-lost')
     await exited
     expect(await topic.groups()).toMatchObject([{ events: 0 }])
     expect((await dure.keyspace(topic.name).get('zombie')).exists).toBe(false)
