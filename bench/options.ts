@@ -7,7 +7,7 @@ import {
   WORKER_ROWS,
 } from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              the summary: all headline ratios in one table, in about 25 minutes
+export const HELP = `npm run bench                              the summary: all headline ratios in one table, in about 30 minutes
 npm run bench -- --output before.json      the same, kept as a baseline
 npm run bench -- --baseline before.json    the same, with a mark on each ratio that got worse
 npm run bench -- --quick --rows speed      a short run of one part, to check the setup
