@@ -180,7 +180,7 @@ export class SagaRun<Result = unknown> {
    * Resumes a `stuck` saga after the cause has been fixed. A failed step gets new attempts with the same key. Returns
    * false if the saga is not stuck.
    *
-   * Errors: `invalid` if the saga has not begun the step `from`, or is stuck in its compensation.
+   * Errors: `invalid` if the saga has not started the step `from`, or is stuck in its compensation.
    */
   async retry(options: RetrySagaOptions = {}): Promise<boolean> {
     checkNames('the options', options, { from: true, ...callNames }, withoutTx)

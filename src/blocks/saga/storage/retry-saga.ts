@@ -35,7 +35,7 @@ export async function retrySaga(
       if (name !== '' && name !== REPAIR_MARKER) steps.set(name, readStep(row, `the step ${name}`))
     }
     if (!steps.has(from))
-      refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that it has begun')
+      refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const records = [...steps.values()].sort((left, right) => right.order - left.order)
     let fromOrder = Math.min(rootOf(steps, steps.get(from)!).order, run.repair?.fromOrder ?? Infinity)
     // A race is repeated with all its branches, because their old events would decide it again.
