@@ -72,10 +72,7 @@ export function shop(dure: Dure, release = 0) {
   async function work(): Promise<void> {
     await orders.work()
     await revenue.run()
-    await parcels.work(
-      (job) => confirming((tx) => book(tx, 'packed', job.data, 1))(job),
-      { concurrency: 10 },
-    )
+    await parcels.work((job) => confirming((tx) => book(tx, 'packed', job.data, 1))(job), { concurrency: 10 })
     await sales.subscribe(
       'billing',
       (sale) => confirming((tx) => book(tx, 'billed', sale.data, sale.data.amount))(sale),
