@@ -1,6 +1,7 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { resultToJson } from '../../foundation/json/to-json.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
@@ -64,7 +65,7 @@ const outcomeCodec = jsonCodec<JobOutcome>()
 
 /** Encodes a handler's result as a job outcome. Throws `invalid` for a result that cannot be stored. */
 export function resultOf(result: unknown, token?: number): EncodedOutcome {
-  const value = encodeJson({ result, token })
+  const value = utf8(resultToJson({ result, token }))
   if (value.length <= DATA_BYTES_MAX) return value
   return refuseArgument(`it has ${value.length} bytes`, `at most ${DATA_BYTES_MAX} are accepted`)
 }

@@ -419,7 +419,10 @@ export class Queue<Data, Result = void> {
       isAdded: true,
       identity: stored.isOnce && !isDuplicate ? identityOf(stored) : undefined,
     }
-    return { id, isDuplicate, result: (options) => this.#awaitResult(job, options) }
+    const result = (options?: AwaitOptions): Promise<Result> => this.#awaitResult(job, options)
+    // A handler may return the added job, which is then stored without this method.
+    result.toJSON = (): void => {}
+    return { id, isDuplicate, result }
   }
 
   async #read(bytes: Uint8Array): Promise<Data> {

@@ -9,12 +9,12 @@ export interface JsonLoss {
 
 /**
  * Finds the first part of a value that `JSON.stringify` changes silently, such as NaN (to null) or a Map (to {}).
- * Undefined fields and objects with `toJSON` are not reported.
+ * Undefined fields and objects with `toJSON` are not reported, nor with `allowsUndefined` undefined array elements.
  *
  * Call it only after `JSON.stringify` has succeeded, because it does not detect cycles. This separate pass allocates
  * nothing and is cheap, whereas a replacer function would double the time of `JSON.stringify`.
  */
-export function findJsonLoss(value: unknown): JsonLoss | undefined {
+export function findJsonLoss(value: unknown, allowsUndefined = false): JsonLoss | undefined {
   switch (typeof value) {
     case 'string':
     case 'boolean':
@@ -23,21 +23,24 @@ export function findJsonLoss(value: unknown): JsonLoss | undefined {
       return Number.isFinite(value) ? undefined : { path: '', part: value }
     case 'object':
       if (value === null) return undefined
-      return Array.isArray(value) ? findLossInArray(value) : findLossInObject(value)
+      return Array.isArray(value)
+        ? findLossInArray(value, allowsUndefined)
+        : findLossInObject(value, allowsUndefined)
     default:
       return hasToJson(value) ? undefined : { path: '', part: value }
   }
 }
 
-function findLossInArray(list: readonly unknown[]): JsonLoss | undefined {
+function findLossInArray(list: readonly unknown[], allowsUndefined: boolean): JsonLoss | undefined {
   for (let i = 0; i < list.length; i++) {
-    const lost = findJsonLoss(list[i])
+    if (allowsUndefined && list[i] === undefined) continue
+    const lost = findJsonLoss(list[i], allowsUndefined)
     if (lost !== undefined && !hasToJson(list)) return { path: `[${i}]${lost.path}`, part: lost.part }
   }
   return undefined
 }
 
-function findLossInObject(object: object): JsonLoss | undefined {
+function findLossInObject(object: object, allowsUndefined: boolean): JsonLoss | undefined {
   if (!isPlain(object)) {
     if (hasToJson(object)) return isInvalidDate(object) ? { path: '', part: object } : undefined
     if (hasHiddenState(object)) return { path: '', part: object }
@@ -46,7 +49,7 @@ function findLossInObject(object: object): JsonLoss | undefined {
   for (const name in fields) {
     const field = fields[name]
     if (field === undefined) continue
-    const lost = findJsonLoss(field)
+    const lost = findJsonLoss(field, allowsUndefined)
     // Do not report this field if it is inherited, because JSON never stores such fields, or if the object has `toJSON`
     // and so controls its own output.
     if (lost === undefined || !Object.hasOwn(fields, name) || hasToJson(object)) continue

@@ -7,7 +7,15 @@ import { explainJsonLoss, findJsonLoss } from './json-loss.ts'
  * Like `JSON.stringify`, but throws instead of silently changing a value, as when NaN would become null. The error
  * names the offending path. Also rejects a value that is nested too deeply.
  */
-export function toJson(value: unknown): string {
+export const toJson = (value: unknown): string => stringify(value, false)
+
+/**
+ * Like `toJson`, but stores undefined in an array as null. A handler that returns `Promise.all` of calls without
+ * results has done its work, and must not fail for that.
+ */
+export const resultToJson = (result: unknown): string => stringify(result, true)
+
+function stringify(value: unknown, allowsUndefined: boolean): string {
   let json: string | undefined
   try {
     json = JSON.stringify(value)
@@ -21,7 +29,7 @@ export function toJson(value: unknown): string {
     )
   }
   checkJsonDepth(json)
-  const lost = findJsonLoss(value)
+  const lost = findJsonLoss(value, allowsUndefined)
   if (lost !== undefined)
     throw new DureError('invalid', `cannot store a value that JSON would change: ${explainJsonLoss(lost)}`)
   return json

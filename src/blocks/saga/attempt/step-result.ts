@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { toJson } from '../../../foundation/json/to-json.ts'
+import { resultToJson } from '../../../foundation/json/to-json.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -75,7 +75,7 @@ export type Returned = { readonly json: string; readonly result: unknown } | { r
 
 export function encodeReturned(context: BlockContext, saga: string, returned: unknown): Returned {
   try {
-    const json = toJson(returned === undefined ? {} : { result: returned })
+    const json = resultToJson(returned === undefined ? {} : { result: returned })
     checkDataSize(json, 'the result of the saga')
     const { result } = JSON.parse(json) as { readonly result?: unknown }
     warnIfTypeChanges(context, { saga, returned, decoded: result })
@@ -107,10 +107,13 @@ export function warnIfTypeChanges(
   const field = `result${change.path}`
   const where = `saga ${saga}`
   const subject = step === undefined ? 'the saga function' : `the step ${step}`
-  const advice = step === undefined ? 'return plain JSON' : 'give the step a `schema`, or return plain JSON'
+  const advice =
+    step === undefined || change.type === 'undefined'
+      ? 'return plain JSON'
+      : 'give the step a `schema`, or return plain JSON'
   logOf(context).warnOnce(
     { event: 'type-changed', where, step, field },
-    `${where}: ${subject} returned an instance of ${change.type} as ${field}, which is stored as JSON and read back as ${change.becomes}: ${advice}`,
+    `${where}: ${subject} returned ${change.type} as ${field}, which is stored as JSON and read back as ${change.becomes}: ${advice}`,
     `type-changed ${saga}/${withoutIds(step ?? '')}`,
   )
 }
@@ -122,11 +125,12 @@ interface Change {
 }
 
 function changedType(returned: unknown, decoded: unknown): Change | undefined {
+  if (returned === undefined && decoded === null) return { path: '', type: 'undefined', becomes: 'null' }
   if (typeof returned !== 'object' || returned === null || decoded === undefined) return undefined
   if (!isPlain(returned)) {
     if (typeof decoded === 'object' && decoded !== null && !isPlain(decoded)) return undefined
     const becomes = typeof decoded === 'object' ? 'a plain object' : `a ${typeof decoded}`
-    return { path: '', type: returned.constructor?.name || 'a class', becomes }
+    return { path: '', type: `an instance of ${returned.constructor?.name || 'a class'}`, becomes }
   }
   if (typeof decoded !== 'object' || decoded === null) return undefined
   for (const [name, field] of Object.entries(returned)) {

@@ -1,7 +1,7 @@
 import { assert } from '../../../foundation/assert.ts'
 import { equalBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { toJson } from '../../../foundation/json/to-json.ts'
+import { resultToJson } from '../../../foundation/json/to-json.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -362,7 +362,7 @@ const claimLost = ({ saga, id }: ClaimedSaga): DureError =>
 /** Round-trips a result through JSON, so that the saga function sees the same value on its first run and on replay. */
 export const encodeResult = (result: unknown, what: string): unknown => {
   if (result === undefined) return undefined
-  const json = toJson(result)
+  const json = resultToJson(result)
   checkDataSize(json, what)
   return JSON.parse(json)
 }
