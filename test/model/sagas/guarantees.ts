@@ -66,6 +66,15 @@ export const guarantees: Guarantees<History> = {
     }
   },
 
+  *'a compensation sees the result of its step'({ runs, setup }) {
+    for (const { actions, repetitions } of runs)
+      for (const action of actions) {
+        // A repetition of the step starts without a result.
+        const mayRepeat = repetitions.length > 0 || (setup.parent.onError && isInChild(action))
+        if (action.isUndoneWithoutResult && !mayRepeat) yield `the undo of ${action.name} had no result`
+      }
+  },
+
   *'with an onError that holds it, a run is compensated only if it is cancelled'(history) {
     for (const { name, reply, isCancelled } of accepted(history))
       if (history.setup.parent.onError && reply.code === 'undone' && !isCancelled)

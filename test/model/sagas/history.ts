@@ -9,6 +9,9 @@ export interface Action extends Work {
   readonly behaviour: JobBehaviour
   readonly instruction: Extract<Instruction, { kind: 'step' | 'jobs' }>
   readonly undo: Work | undefined
+  /** Whether the saga function has received the step's result, and whether a later compensation lacked it. */
+  hasReturned?: boolean
+  isUndoneWithoutResult?: boolean
 }
 
 /** One call of the saga function's program: a run, or a child. Its index in `History.programs` is the saga's input. */

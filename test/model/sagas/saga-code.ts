@@ -61,15 +61,20 @@ export class SagaCode {
     const path = `${program.name}/${name}`
     const actions = program.run.actions.filter((action) => action.name.startsWith(`${path}#`))
     const compensation = actions[0]?.undo
+    let result: string | undefined
     const undo =
       compensation &&
-      ((step: Step) =>
-        handle(world, this.#process, compensation, step.signal, () => this.#change(actions, step, -1)))
+      ((step: Step) => {
+        if (result === undefined && actions[0]!.hasReturned) actions[0]!.isUndoneWithoutResult = true
+        return handle(world, this.#process, compensation, step.signal, () => this.#change(actions, step, -1))
+      })
     switch (instruction.kind) {
       case 'step': {
         const run = (step: Step) =>
           handle(world, this.#process, actions[0]!, step.signal, () => this.#change(actions, step, 1))
-        return [await steps.step(name, run, { ...instruction.options, undo })]
+        result = await steps.step(name, run, { ...instruction.options, undo })
+        actions[0]!.hasReturned = true
+        return [result]
       }
       case 'jobs': {
         const inputs = actions.map((action) => this.#history.actions.indexOf(action))

@@ -59,6 +59,8 @@ interface Dependencies {
    * whether the saga function has returned or thrown.
    */
   readonly activeUntilMs: (hasEnded: boolean) => number
+  /** Called after `settle`, once nothing is in flight. */
+  readonly onIdle: () => void
 }
 
 interface Wait extends WaitOptions {
@@ -204,6 +206,7 @@ export class InFlight {
   }
 
   #finishIfIdle(): void {
+    this.#dependencies.onIdle()
     if ((this.#ended !== undefined || !this.#isStopped) && this.#holdsForBranches()) return
     if (this.#ended?.kind === 'threw') return this.#finish(this.#ended)
     const { locks, raceWaits } = this.#dependencies

@@ -103,6 +103,10 @@ export class StepCalls {
     return new Set([...this.#pending].map(({ name }) => name))
   }
 
+  get isDecoding(): boolean {
+    return [...this.#pending].some(({ isDecoding }) => isDecoding)
+  }
+
   /** Finds the step call whose method of `Steps` returned this promise. Derived promises (`.then`) do not match. */
   callOf(promise: unknown): PendingCall | undefined {
     return this.#byPromise.get(promise as object)

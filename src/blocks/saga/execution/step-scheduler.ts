@@ -94,6 +94,7 @@ export class StepScheduler {
     })
     this.inFlight = new InFlight(context.runtime, {
       locks: this.calls.locks,
+      onIdle: () => this.#checkReplayed(),
       raceWaits: () => this.timeline.waits,
       isActive: () => this.completions.isBusy || this.timeline.isHeld,
       activeUntilMs: (hasEnded) => {
@@ -118,9 +119,28 @@ export class StepScheduler {
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
   }
 
-  /** Resolves when the saga function has registered the compensations of all steps in `ExecutionOptions.replayed`. */
+  /**
+   * Resolves when the saga function has registered the compensations of all steps in `ExecutionOptions.replayed`, and
+   * has received the recorded results, which they may use.
+   */
   get replayed(): Promise<void> {
     return this.#isReplayed.promise
+  }
+
+  #checkReplayed(): void {
+    const { calls } = this
+    if (!this.hasAllCompensations || calls.isDecoding || calls.locks.isBusy) return
+    // A call that is still pending has no recorded outcome, so the function cannot get past it.
+    if (calls.pendingNames.size > 0 || !this.isBehind) this.#isReplayed.resolve()
+  }
+
+  get hasAllCompensations(): boolean {
+    return this.#replayed?.size === 0
+  }
+
+  /** Whether this run has only replayed so far, and has yet to call a recorded step. */
+  get isBehind(): boolean {
+    return !this.#hasAdvanced && unreachedStep(this.journal, this.compensations) !== undefined
   }
 
   /** Whether the saga function is being replayed only to register the compensations of its recorded steps. */
@@ -224,9 +244,7 @@ export class StepScheduler {
     const run = (step: Step) =>
       this.calls.runHandler({ step: name, isCompensation: true, signal: step.signal }, () => undo!.run(step))
     this.compensations.set(name, undo && { ...undo, run })
-    if (undo !== undefined && this.#replayed?.delete(name) && this.#replayed.size === 0) {
-      this.#isReplayed.resolve()
-    }
+    if (undo !== undefined && this.#replayed?.delete(name)) this.#recheck()
     const existing = this.journal.steps.get(name)
     if (frame.handler === undefined && !this.inFlight.signal.aborted)
       for (const failed of this.calls.rejected.splice(0)) this.handledFailures.add(failed)
@@ -361,7 +379,8 @@ export class StepScheduler {
    */
   #recheck(): void {
     this.timeline.advance()
-    this.inFlight.settleIfHeld()
+    if (this.hasAllCompensations) this.inFlight.settle()
+    else this.inFlight.settleIfHeld()
   }
 
   wakeReceivers(): void {

@@ -43,8 +43,7 @@ function hasSlept(
   // (whose records have no `kind`) did not record the end; such a sleep has ended if it was due before the race was
   // decided.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-  // This replay runs only to reach later steps and register their compensations. Those steps began in an earlier run,
-  // so this sleep must have ended.
-  if (scheduler.isReplayOnly) return true
+  // While compensations are missing, later steps began in an earlier run, so this sleep must have ended.
+  if (scheduler.isReplayOnly) return !scheduler.hasAllCompensations || untilMs <= scheduler.nowMs()
   return !isRacing(branch) && untilMs <= scheduler.nowMs()
 }

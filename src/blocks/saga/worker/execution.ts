@@ -67,10 +67,12 @@ export class Execution implements Steps {
     return { kind: 'returned', result: this.#continuation }
   }
 
-  /**
-   * Resolves when the replayed saga function has registered the compensations of all steps listed in the option
-   * `replayed`.
-   */
+  /** Whether the function has yet to get back to where an earlier run was. */
+  get isBehind(): boolean {
+    return this.#scheduler.isBehind
+  }
+
+  /** Resolves when the compensations of the steps in the option `replayed` are ready to run. */
   get replayed(): Promise<void> {
     return this.#scheduler.replayed
   }

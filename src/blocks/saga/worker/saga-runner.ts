@@ -148,7 +148,8 @@ export class SagaRunner {
         const isCancelled = execution.isCancellation(outcome.error)
         if (!isCancelled && (await this.#stuck.hold(journal, execution, outcome.error))) return true
         await this.#beginCompensation(journal, outcome.error, isCancelled)
-        return this.#compensate(journal, execution)
+        // A cancellation may interrupt the replay before the function has the results that its compensations use.
+        return this.#compensate(journal, isCancelled && execution.isBehind ? undefined : execution)
       }
     }
   }
