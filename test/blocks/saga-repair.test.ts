@@ -377,3 +377,28 @@ test.for(['function', 'step', 'job', 'child'] as const)(
     ])
   },
 )
+
+test.for([
+  { warns: true, onError: (error: unknown) => (error instanceof Rejected ? 'undo' : 'stuck') },
+  { warns: false, onError: (error: unknown) => (error instanceof RangeError ? 'undo' : 'stuck') },
+] as const)('onError is told if it tests the class of a stored error: $warns', async ({ warns, onError }) => {
+  const logger = recordingLogger()
+  await using dure = await testDure({ logger })
+  await held(dure, (steps) => steps.step('a', () => Promise.reject(new Rejected('empty')), once), { onError })
+  expect(logger.events().includes('type-changed')).toBe(warns)
+})
+
+test('a failing undo is stuck before its idempotency key expires', async () => {
+  await using dure = await open()
+  let refunds = 0
+  const undo = ({ undoKey }: Step) => dure.transact(() => ++refunds, { idempotencyKey: undoKey }).then(bug)
+  const saga = dure.saga('s', (steps) => steps.step('pay', bug, { ...once, undo }))
+  const worker = await saga.work()
+  const run = await saga.start(null, { id: 'x' })
+  await dure.advance(MINUTE)
+  await worker.close()
+  await dure.advance(DAY - 20 * MINUTE)
+  await saga.work()
+  await dure.advance(30 * MINUTE)
+  expect([(await run.state())?.state, refunds]).toEqual(['stuck', 1])
+})

@@ -17,6 +17,7 @@ import { SagaCode } from './saga-code.ts'
 
 const NAMES = ['child', 'order', 'trip']
 const REPAIRS_MAX = 4
+const UNDO_RETRIED_FOR_MS = DAY_MS - 5 * 60_000
 
 export const sagas: Feature<Setup, Operation> = {
   setup,
@@ -28,7 +29,9 @@ export const sagas: Feature<Setup, Operation> = {
 /** Only a compensation that still fails after a day may need an operator. */
 function needsOperator({ actions }: Run): boolean {
   return actions.some(({ undo }) =>
-    undo?.attempts.some((each) => !hasSucceeded(each) && each.endMs >= undo.attempts[0]!.startMs + DAY_MS),
+    undo?.attempts.some(
+      (each) => !hasSucceeded(each) && each.endMs >= undo.attempts[0]!.startMs + UNDO_RETRIED_FOR_MS,
+    ),
   )
 }
 

@@ -15,6 +15,9 @@ import { ChildNotCompensated, compensateChild } from './compensate-child.ts'
 import { StepConfirmation } from './step-confirmation.ts'
 import { StepKeys } from './step-keys.ts'
 
+/** Just under a day, so that the idempotency keys of the first attempt still deduplicate the last. */
+const RETRIED_FOR_MS = SAGA_STUCK_AFTER_MS - 5 * 60_000
+
 export interface Compensation {
   readonly run: (step: Step) => unknown
   readonly timeoutMs: number
@@ -87,7 +90,7 @@ export async function compensateSteps(
     if (ChildNotCompensated.is(called.error) && called.error.isRemoved)
       return { kind: 'stuck', step: name, reason: error }
     const awaitsChild = ChildNotCompensated.is(called.error) && called.error.willContinue
-    if (!awaitsChild && nowMs() - sinceMs >= SAGA_STUCK_AFTER_MS) {
+    if (!awaitsChild && nowMs() - sinceMs >= RETRIED_FOR_MS) {
       return {
         kind: 'stuck',
         step: name,

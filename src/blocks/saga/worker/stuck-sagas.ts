@@ -6,6 +6,7 @@ import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
 import { describeKeyExpiry } from '../attempt/step-keys.ts'
+import { isStepFailure } from '../attempt/step-result.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
 import { markRepaired, NEVER, type RunRecord } from '../storage/saga-rows.ts'
@@ -87,6 +88,7 @@ export class StuckSagas {
     const { saga, id } = journal.claimed
     let reason = errorText(error)
     try {
+      this.#warnOfClassTest(error)
       const action = (await this.#definition.onError?.(error)) ?? 'undo'
       if (action === 'undo') return false
       if (action !== 'stuck') reason += ` (onError returned ${described(action)}: return 'stuck' or 'undo')`
@@ -110,6 +112,23 @@ export class StuckSagas {
       return true
     }
     return false
+  }
+
+  /** `instanceof` cannot be intercepted, so only the source of `onError` shows a test that can never match. */
+  #warnOfClassTest(error: unknown): void {
+    const source = String(this.#definition.onError)
+    if (!isStepFailure(error) || /\.name\b/.test(source)) return
+    const tested = [...source.matchAll(/instanceof (?:[\w$]+\.)*([\w$]+)/g)].map(([, name]) => name)
+    const where = `saga ${this.#definition.name}`
+    for (let { cause } = errorDetails(error); cause !== undefined; cause = cause.cause) {
+      const { name } = cause
+      if (name === 'Error' || name === 'DureError' || !tested.includes(name)) continue
+      logOf(this.#context).warnOnce(
+        { event: 'type-changed', where },
+        `${where}: onError tests instanceof ${name}, but a step's error is stored without its class: look for the name "${name}" in the chain of error.cause`,
+        `type-changed ${where} ${name}`,
+      )
+    }
   }
 
   report(
