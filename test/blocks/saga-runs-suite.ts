@@ -18,7 +18,7 @@ export async function rowsWith({ store }: Dure, marker: string): Promise<string[
 }
 
 /** Does what a worker does after its waiting period. */
-export const completeIndex = async ({ store }: Dure, saga: string): Promise<void> =>
+export const completeIndex = async ({ store }: Dure, saga: string): Promise<unknown> =>
   verifyIndex(store, saga, (await store.get(sentinelKey(saga))).version)
 
 export const idsOf = async (saga: Pick<Saga, 'list'>, options: ListSagasOptions): Promise<string[]> =>

@@ -23,6 +23,8 @@ import { SagaTask } from './saga-task.ts'
 
 /** Twice the longest time that a worker of an earlier release takes to delete the sentinel. */
 const CHECK_INTERVAL_MS = 30_000
+/** A process of an earlier release without a worker counts as deployed for this long after it has started a run. */
+const DEPLOYED_FOR_MS = 60 * 60_000
 /** With fewer rows, a scan is as cheap as the index. */
 const ROWS_MIN = 100
 /** A run has up to three entries, which must fit into one commit. */
@@ -45,20 +47,27 @@ export function keepIndexComplete(
     if (signal.aborted) return
     const { value, version } = await store.get(sentinelKey(saga))
     if (isComplete(value)) return
-    if (version === pending) await verifyIndex(store, saga, version, signal)
-    else if (value !== undefined) pending = version
+    if (version === pending) {
+      const sinceMs = runtime.clock.wallMs() - DEPLOYED_FOR_MS
+      if ((await verifyIndex(store, saga, version, { signal, sinceMs })) === 'mixed')
+        await pause(pollTimers(runtime), DEPLOYED_FOR_MS, signal)
+    } else if (value !== undefined) pending = version
     else if ((await isLarge('run')) || (await isLarge('list')))
       pending = await putSentinel(store, saga, version, 'pending')
   })
 }
 
-/** Adds missing entries and deletes stale ones. Gives up if another process changes the sentinel from `version`. */
+/**
+ * Adds missing entries and deletes stale ones. Gives up if another process changes the sentinel from `version`. If an
+ * earlier release has started a run after `sinceMs`, it leaves the index incomplete, and returns `mixed`.
+ */
 export async function verifyIndex(
   store: KeyValueStore,
   saga: string,
   version: Version,
-  signal?: AbortSignal,
-): Promise<void> {
+  { signal, sinceMs = Infinity }: { readonly signal?: AbortSignal; readonly sinceMs?: number } = {},
+): Promise<'mixed' | undefined> {
+  let isMixed = false
   let sentinel: Version | undefined = version
   for (const part of ['run', 'list'] as const) {
     for await (const page of readPages(store, prefixRange(rowKey(saga, part)), {
@@ -67,11 +76,15 @@ export async function verifyIndex(
       // This write also keeps other workers from starting the same work.
       sentinel = await putSentinel(store, saga, sentinel, 'pending')
       if (sentinel === undefined || signal?.aborted) return
+      const runs = part === 'run' ? page.map((row) => foundRun(saga, lastPartOf(row.key), row).run) : []
+      isMixed ||= runs.some(({ runId, startedAt }) => runId === undefined && startedAt > sinceMs)
       for (let at = 0; at < page.length; at += RUNS_PER_COMMIT)
         while (!(await repair(store, saga, part, page.slice(at, at + RUNS_PER_COMMIT))));
     }
   }
+  if (isMixed) return 'mixed'
   await putSentinel(store, saga, sentinel, 'complete')
+  return undefined
 }
 
 /** Deletes the entries that an earlier release left behind when it removed runs with this key. */
