@@ -225,11 +225,11 @@ export class Locks {
   }
 
   /**
-   * The fast path: acquires free locks in one commit, or returns undefined if the caller must wait in the queue. It
+   * The fast path: acquires free locks in one commit. If it does not, the caller must wait in the queue. It
    * needs a range comparison, which a cluster rejects until all its members have joined and been upgraded. The queue
    * works without one, at the cost of more writes.
    */
-  async #acquireIfFree(names: readonly string[], request: LockRequest): Promise<Held | undefined> {
+  async #acquireIfFree(names: readonly string[], request: LockRequest): Promise<Held | 'taken' | undefined> {
     const { clock } = this.#context.runtime
     if (clock.monotonicMs() < this.#queueUntilMs) return undefined
     try {
@@ -264,7 +264,7 @@ export class Locks {
     { waitMs, signal }: LockOptions,
   ): Promise<Acquired> {
     // Most calls have neither a time limit nor a signal, and need no controller.
-    const ended = waitMs || signal ? new AbortController() : undefined
+    const ended = waitMs !== undefined || signal ? new AbortController() : undefined
     const onAbort = (): void => ended?.abort(aborted(signal))
     if (signal?.aborted) throw aborted(signal)
     signal?.addEventListener('abort', onAbort, { once: true })
@@ -311,9 +311,16 @@ export class Locks {
       const isContended = waitMs !== 0 && names.some((name) => this.#contended.has(name))
       const immediate = isContended
         ? undefined
-        : await (waitMs === 0 ? this.#queues.tryAcquire(names, request) : this.#acquireIfFree(names, request))
-      if (immediate !== undefined) return { held: [immediate], admissions }
-      if (waitMs === 0) throw notAcquiredError(names, waitMs)
+        : await (waitMs === 0
+            ? this.#queues.tryAcquire(names, { ...base, signal })
+            : this.#acquireIfFree(names, request))
+      if (typeof immediate === 'object') return { held: [immediate], admissions }
+      if (waitMs === 0) {
+        if (immediate === 'taken') throw notAcquiredError(names, waitMs)
+        // A conflict does not prove that the lock is taken. Join the queue, and leave it if others are ahead.
+        admittedMs = clock.monotonicMs()
+        onDeadline(0)
+      }
       // Acquire the locks one at a time, sorted by name. All callers use this order, so they cannot deadlock.
       for (const [index, name] of names.entries()) {
         let wasBlocked = false

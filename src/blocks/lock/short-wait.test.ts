@@ -63,3 +63,45 @@ test('a signal still aborts a call whose waitMs has passed', () =>
     const call = startSlow(processes).lock('a', () => 1, { waitMs: 1, signal: controller.signal })
     await expect(call).rejects.toMatchObject({ code: 'aborted' })
   }))
+
+test.for([4, 7])('%i concurrent attempts without waiting take all four permits', (length) =>
+  inVirtualTime(async (processes) => {
+    const attempts = Array.from({ length }, () =>
+      startSlow(processes)
+        .lock('a', () => processes.sleep(5_000), { permits: 4, waitMs: 0 })
+        .catch(({ code }) => code),
+    )
+    expect((await Promise.all(attempts)).filter(Boolean)).toEqual(Array(length - 4).fill('not-acquired'))
+  }),
+)
+
+test('an attempt without waiting acquires a free lock while another call fences the session', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    await dure.lock('a', () => {})
+    const commit = store.commit.bind(store)
+    store.commit = (...args) => sleep(50).then(() => commit(...args))
+    const attempt = dure.lock('a', () => 'acquired', { waitMs: 0 })
+    await sleep(10)
+    store.commit = () => {
+      store.commit = commit
+      return Promise.reject(new DureError('timeout', 'no response', { outcome: 'unknown' }))
+    }
+    await expect(dure.lock('b', () => {}, { waitMs: 0 })).rejects.toMatchObject({ code: 'timeout' })
+    expect(await attempt).toBe('acquired')
+  }))
+
+test('a request with other permits does not fail the waiters ahead of it', () =>
+  inVirtualTime(async (processes) => {
+    const hold = (permits: number) =>
+      startSlow(processes)
+        .lock('a', () => processes.sleep(5_000), { permits })
+        .catch(({ code }) => code)
+    const earlier = [2, 2, 2].map(hold)
+    await processes.sleep(1_000)
+    expect(await Promise.all([hold(3), processes.sleep(20).then(() => hold(3))])).toEqual([
+      'invalid',
+      'invalid',
+    ])
+    expect((await Promise.all(earlier)).filter(Boolean)).toEqual([])
+  }))

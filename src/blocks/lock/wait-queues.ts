@@ -87,18 +87,21 @@ export class WaitQueues {
     this.#releases = new BackgroundTask(context, { where, action: 'release' })
   }
 
-  /** Acquires all named locks in one commit if they are free and have no waiters. Otherwise returns undefined. */
+  /**
+   * Acquires all named locks in one commit if they are free and have no waiters. Returns undefined if a concurrent
+   * change prevented that, and they may still be available.
+   */
   async tryAcquire(
     names: readonly string[],
     request: LockRequest,
     timeoutMs?: number,
-  ): Promise<Held | undefined> {
+  ): Promise<Held | 'taken' | undefined> {
     const options = { signal: request.signal, ...(timeoutMs !== undefined && { timeoutMs }) }
     const session = await unlessAborted(this.#session.open(), request.signal)
     const { lease, fencingRow } = session
     const value = encodeWaiter(this.#record('holds', request))
     const ranges = await this.#freeRanges(names, request, options)
-    if (ranges === undefined) return undefined
+    if (ranges === undefined || ranges === 'taken') return ranges
     const keys = names.map((name) => this.#keys.allocate(name))
     try {
       const operations = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
@@ -109,7 +112,7 @@ export class WaitQueues {
       if (result.committed) return { rows: keys.map((key) => ({ key, version: result.version })), lease }
       for (const key of keys) this.#keys.recycle(key)
       await this.#session.recoverFromMismatch(session, result.found[0])
-      return undefined
+      return request.permits === 1 && result.found[0] === fencingRow.version ? 'taken' : undefined
     } catch (error) {
       if (hasUnknownOutcome(error)) this.#fenceAndDelete(keys, session)
       throw error
@@ -270,7 +273,7 @@ export class WaitQueues {
     }
     const task = request.task ?? this.#waits
     task.succeeded()
-    checkPermits(queue, waiter)
+    checkPermits(queue.slice(0, position), waiter)
     // Mark the lock as contended if the queue has any other entry, even if this call did not have to wait. The release
     // then hands the lock directly to the next waiter, which may be relying on that.
     if (queue.length > 1) progress.isContended = true
@@ -395,20 +398,20 @@ export class WaitQueues {
   }
 
   /**
-   * Returns the range comparisons with which one commit can acquire all named locks immediately, or undefined if one is
-   * known to be unavailable.
+   * Returns the range comparisons with which one commit can acquire all named locks immediately, or undefined if one
+   * has both a free permit and waiters.
    */
   async #freeRanges(
     names: readonly string[],
     request: LockRequest,
     options: CallOptions,
-  ): Promise<readonly RangeComparison[] | undefined> {
+  ): Promise<readonly RangeComparison[] | 'taken' | undefined> {
     const ranges: RangeComparison[] = []
     for (const name of names) {
       const range = queueRange(this.#namespace, name)
       const waiters = request.permits === 1 ? [] : await this.#read(range, options)
-      const isFree = waiters.length < request.permits && waiters.every(({ state }) => state === 'holds')
-      if (!isFree) return undefined
+      if (waiters.length >= request.permits) return 'taken'
+      if (waiters.some(({ state }) => state === 'waits')) return undefined
       for (const waiter of waiters) checkPermits([waiter], request)
       ranges.push({ ...range, rows: waiters })
     }
