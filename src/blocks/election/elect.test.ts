@@ -1,9 +1,11 @@
 import { expect, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Claim } from '../core/claim/claim.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 function clients(count: number): Dure[] {
   const { clock, timer } = nodeTime
@@ -101,3 +103,25 @@ test('a candidate leads again after abandoning a lease that the store still held
   await lease.release()
   await expect.poll(() => terms).toBe(2)
 })
+
+test('a candidate survives the `closed` error of another client, and an onError that rejects', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const lead = vi.fn().mockRejectedValueOnce(new DureError('closed', 'the store is closed'))
+    const candidate = start().dure.elect('a', lead, { onError: () => Promise.reject(new Error('no pager')) })
+    await sleep(2_000)
+    expect([lead.mock.calls.length, candidate.isLeading]).toEqual([2, true])
+  }))
+
+test('a function that outlasts its leadership is reported until it returns', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    const lease = await store.lease({ ttlMs: 10_000 })
+    vi.spyOn(store, 'lease').mockResolvedValueOnce(lease)
+    dure.elect('a', () => sleep(10_000))
+    await sleep(100)
+    await lease.release()
+    for (const state of ['degraded', 'running']) {
+      await sleep(6_000)
+      expect((await dure.health()).workers).toMatchObject([{ state }])
+    }
+  }))

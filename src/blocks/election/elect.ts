@@ -3,6 +3,7 @@ import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { Timer } from '../../runtime/runtime.ts'
 import { recordError, withDetachedSpan } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, unlessAborted } from '../core/block-context.ts'
@@ -12,7 +13,7 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { asHandler, type Closable, type CloseOptions, closable } from '../core/graceful-close.ts'
-import { logOf, monitorOf } from '../core/monitor.ts'
+import { callHook, logOf, monitorOf } from '../core/monitor.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import type { Held } from '../lock/lock-request.ts'
 import { WaitQueues } from '../lock/wait-queues.ts'
@@ -31,6 +32,7 @@ const notInElections: Misplaced = {
 }
 
 const RESIGN_PAUSE_MS = 1_000
+const OVERRUN_MS = 5_000
 
 /** A process that campaigns for leadership until it is closed. */
 export interface Candidate extends Closable {
@@ -102,9 +104,19 @@ export function elect(
     return queues.wait(name, { permits: 1, owner, isNested: false, signal, task: campaign })
   }
 
+  const reportOverrun = (): void => {
+    const message = `${where}: the leader's function still runs ${OVERRUN_MS / 1_000} s after the leadership was lost, and this process cannot lead again until it returns: stop when lead.signal fires`
+    logOf(context).warn({ event: 'handler-overrun', where }, message)
+    campaign.degrade(new DureError('lease-lost', message))
+  }
+
   const serveTerm = async (held: Held): Promise<void> => {
     const termEnd = new AbortController()
-    const end = (): void => termEnd.abort(signal.aborted ? signal.reason : held.lease.signal.reason)
+    let overrun: Timer | undefined
+    const end = (): void => {
+      if (!signal.aborted && task === undefined) overrun = context.runtime.timer(OVERRUN_MS, reportOverrun)
+      termEnd.abort(signal.aborted ? signal.reason : held.lease.signal.reason)
+    }
     const ends = [signal, held.lease.signal]
     for (const each of ends) each.addEventListener('abort', end, { once: true })
     if (ends.some(({ aborted }) => aborted)) end()
@@ -129,6 +141,8 @@ export function elect(
       })
     } finally {
       for (const each of ends) each.removeEventListener('abort', end)
+      overrun?.cancel()
+      if (overrun !== undefined) campaign.restore()
       termEnd.abort(closedError(name))
       await queues.release(held)
     }
@@ -141,7 +155,9 @@ export function elect(
         held = await win()
         await serveTerm(held)
       } catch (error) {
-        if (signal.aborted || hasCode(error, 'closed')) return
+        // While the lease lasts, a `closed` error of the application's function comes from another client.
+        const isFromFunction = task === undefined && held?.lease.signal.aborted === false
+        if (signal.aborted || (hasCode(error, 'closed') && !isFromFunction)) return
         const delayMs = held === undefined ? campaign.failed(error) : RESIGN_PAUSE_MS
         if (held !== undefined) {
           const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
@@ -152,7 +168,8 @@ export function elect(
             campaign.stop(error)
             throw error
           }
-          onError(error)
+          const handled = onError(error)
+          void callHook(context, { hook: 'onError', where }, () => handled)
         }
         await pause(context.runtime, delayMs, signal)
       }
