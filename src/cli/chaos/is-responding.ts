@@ -1,3 +1,5 @@
+import { nodeFetch } from '../../runtime/node/node-fetch.ts'
+
 const TIMEOUT_MS = 2_000
 
 /**
@@ -6,8 +8,7 @@ const TIMEOUT_MS = 2_000
  */
 export async function isResponding(url: string, ended: AbortSignal): Promise<boolean> {
   try {
-    const signal = AbortSignal.any([ended, AbortSignal.timeout(TIMEOUT_MS)])
-    const response = await fetch(url, { signal, redirect: 'manual' })
+    const response = await nodeFetch(url, { signal: ended, redirect: 'manual' }, TIMEOUT_MS)
     await response.body?.cancel()
     return true
   } catch {

@@ -1,9 +1,13 @@
+const TIMER_MS_MAX = 2 ** 31 - 1
+
 /**
  * `fetch` with a timeout; plain `fetch` waits five minutes for a response. After `timeoutMs`, the request or the
  * reading of its body fails with `TimeoutError`.
  */
 export function nodeFetch(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
-  const timeout = AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs)))
+  const timeout = AbortSignal.timeout(Math.min(Math.max(1, Math.ceil(timeoutMs)), TIMER_MS_MAX))
+  // Node 20 garbage-collects a timeout that only `AbortSignal.any` refers to, unless it has a listener.
+  if (init.signal) timeout.addEventListener('abort', () => {}, { once: true })
   const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
   // The DOM's `RequestInit` type lacks `duplex`, which a streamed body requires.
   return fetch(url, { ...init, signal, duplex: 'half' } as RequestInit)

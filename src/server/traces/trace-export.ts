@@ -1,6 +1,7 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
+import { nodeFetch } from '../../runtime/node/node-fetch.ts'
 import type { Log } from '../log/log.ts'
 import { type ExportResult, readExportResponse } from './export-response.ts'
 import { type SentSpan, toExportRequest } from './otlp.ts'
@@ -122,12 +123,9 @@ export class TraceExport {
       return { kind: 'done', lost: spans.length, problem: `a span cannot be written: ${error}` }
     }
     try {
-      const response = await fetch(this.#url, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body,
-        signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#abortController.signal]),
-      })
+      const headers = { 'content-type': 'application/json' }
+      const { signal } = this.#abortController
+      const response = await nodeFetch(this.#url, { method: 'POST', headers, body, signal }, TIMEOUT_MS)
       return await readExportResponse(response, spans.length, format)
     } catch (error) {
       return { kind: 'retry', problem: String((error as Error).cause ?? error) }
