@@ -89,10 +89,9 @@ export class Components {
    * Returns the `Service` with this name. Callers without options share one instance, including its circuit breakers.
    */
   service(name: string, options: ServiceOptions | undefined): Service {
-    if (options !== undefined) return new Service(this.context, this.session, name, options)
     const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
     this.#services.set(name, service)
-    return service
+    return options === undefined ? service : new Service(this.context, this.session, name, options, service)
   }
 
   startBlobCollector(): void {

@@ -36,6 +36,8 @@ const TIMER_ERROR_MS = 2
 
 interface ContextOptions {
   readonly deadlineMs: number
+  /** Whether the caller sent no deadline. The one that is assumed does not limit nested calls. */
+  readonly isAssumed?: boolean
   readonly idempotencyKey?: string | undefined
   readonly deriveKey?: DeriveKey | undefined
   /** Whether the caller retries this call. If so, nested calls only fail over, because retries would multiply. */
@@ -53,6 +55,7 @@ export class CallContext implements CurrentCall {
   readonly isRetried: boolean
   readonly #outer: CallContext | undefined
   readonly #hasEnded: (() => boolean) | undefined
+  readonly #nestedDeadlineMs: number
   #wasQueued: boolean
   /** The number of turns that this call and its nested calls are waiting for. */
   #waiting = 0
@@ -66,7 +69,8 @@ export class CallContext implements CurrentCall {
   constructor(clock: Clock, options: ContextOptions) {
     this.#clock = clock
     const outer = options.outer === undefined ? undefined : options.outer.#running()
-    this.deadlineMs = Math.min(options.deadlineMs, outer?.deadlineMs ?? Number.POSITIVE_INFINITY)
+    this.deadlineMs = Math.min(options.deadlineMs, outer === undefined ? Infinity : outer.#nestedDeadlineMs)
+    this.#nestedDeadlineMs = options.isAssumed ? Infinity : this.deadlineMs
     this.idempotencyKey = options.idempotencyKey
     this.deriveKey = options.deriveKey
     this.isRetried = options.isRetried || outer?.isRetried === true

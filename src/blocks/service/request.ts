@@ -43,7 +43,9 @@ export async function readRequest(
   deriveKey: DeriveKey | undefined,
   onAmbiguous: () => void = () => {},
 ): Promise<OutgoingRequest> {
-  const { timeoutMs: _, idempotencyKey, ...init } = options
+  const { timeoutMs, idempotencyKey, ...init } = options
+  if (typeof (timeoutMs ?? 0) !== 'number' || Number.isNaN(timeoutMs))
+    refuseArgument(`timeoutMs is ${described(timeoutMs)}`, 'use a number of milliseconds')
   const isRequest = input instanceof Request
   const method = (init.method ?? (isRequest ? input.method : 'GET')).toUpperCase()
   const sentHeaders = new Headers(init.headers ?? (isRequest ? input.headers : undefined))

@@ -12,6 +12,7 @@ import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { keyOfCall, keysOfAttempts } from './derived-keys.ts'
+import { withUnknownOutcome } from './network-error.ts'
 import { Breaker, type BreakerOptions, type BreakerState, type CallOutcome } from './policy/breaker.ts'
 import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
@@ -171,7 +172,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
     try {
       if (call.leftMs === 0) return { error: noTimeLeft(this.#name), kind: 'refused' }
       this.#budget.countCall()
-      for (let attempt = 1; ; attempt++) {
+      for (let attempt = 1, isUnknown = false; ; attempt++) {
         context = new CallContext(clock, {
           deadlineMs,
           idempotencyKey,
@@ -180,8 +181,12 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
           outer: call,
           hasEnded,
         })
-        const outcome = await this.#attempt(context, run)
-        if (!('error' in outcome) || outcome.kind !== 'failure' || attempt >= attempts) return outcome
+        let outcome = await this.#attempt(context, run)
+        if (!('error' in outcome)) return outcome
+        isUnknown ||= outcome.error instanceof DureError && outcome.error.outcome === 'unknown'
+        if (isUnknown && outcome.kind !== 'expected')
+          outcome = { ...outcome, error: withUnknownOutcome(outcome.error) }
+        if (outcome.kind !== 'failure' || attempt >= attempts) return outcome
         const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
         if (call.leftMs <= delayMs || !this.#budget.take(clock.monotonicMs())) return outcome
         await sleep(this.#runtime, delayMs)

@@ -1,5 +1,7 @@
+import { Hono } from 'hono'
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
+import { idempotent } from '../../integrations/hono.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { CallContext, currentCall } from './call-context.ts'
 import { dataContent, keysOfRequest } from './derived-keys.ts'
@@ -343,3 +345,72 @@ test('calls that differ only in their headers are reported', async () => {
     )
   expect(reported).toEqual(['b'])
 })
+
+const inProgress = (): Response => new Response(null, { status: 409, headers: { 'retry-after': '1' } })
+
+test.for([
+  [6, { status: 200 }],
+  [Infinity, { code: 'timeout', outcome: 'unknown' }],
+] as const)(
+  'a retry that finds its first attempt in progress waits for it (%d requests)',
+  ([requests, expected]) =>
+    withService(
+      1,
+      (_, count) => (count === 1 ? 'ECONNRESET' : count < requests ? inProgress() : 0),
+      async ({ service, sent }) => {
+        const call = service.fetch('/', { ...post(), idempotencyKey: 'k' })
+        expect(await call.catch((error) => error)).toMatchObject(expected)
+        expect(sent.length).toBeLessThan(20)
+      },
+    ),
+)
+
+test('a POST fails over from an instance whose certificate has expired', () =>
+  withService(
+    2,
+    (_, count) => (count === 1 ? 'CERT_HAS_EXPIRED' : 0),
+    async ({ service }) => expect((await service.fetch('/', post())).status).toBe(200),
+  ))
+
+test('the outcome stays unknown if an abort or a circuit breaker prevents the retry', () =>
+  withService(
+    1,
+    () => 'ECONNRESET',
+    async ({ service, runtime, sleep }) => {
+      const policy = new ResiliencePolicy(runtime, () => service.fetch('/', post()), {
+        attempts: 2,
+        callsMin: 1,
+      })
+      expect(await policy.call([])).toMatchObject({ error: { outcome: 'unknown' } })
+      const controller = new AbortController()
+      void sleep(1).then(() => controller.abort())
+      const call = service.fetch('/', { method: 'PUT', signal: controller.signal })
+      await expect(call).rejects.toMatchObject({ code: 'aborted', outcome: 'unknown' })
+    },
+  ))
+
+test('services with options share the watch of their instances', () =>
+  withService(
+    1,
+    () => 0,
+    async ({ dure }) => {
+      const watch = vi.spyOn(dure.store, 'watch')
+      for (let i = 0; i < 3; i++) await dure.service('s', { concurrency: 5 }).fetch('/')
+      expect(watch).toHaveBeenCalledOnce()
+    },
+  ))
+
+test.for([{}, { 'dure-timeout-ms': '300000' }])(
+  'a handler can call a service after a minute, with %o',
+  (headers) =>
+    withService(
+      1,
+      () => 0,
+      async ({ dure, service, sleep }) => {
+        const app = new Hono()
+          .use(idempotent(dure))
+          .get('/', () => sleep(61_000).then(() => service.fetch('/')))
+        expect((await app.request('/', { headers })).status).toBe(200)
+      },
+    ),
+)

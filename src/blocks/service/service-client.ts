@@ -14,7 +14,7 @@ import { CallContext, currentContext } from './call-context.ts'
 import { headers } from './headers.ts'
 import type { InstanceWatcher } from './instance-watcher.ts'
 import type { LoadBalancer, SelectedInstance } from './load-balancer.ts'
-import { networkErrorMessage, wasNotSent } from './network-error.ts'
+import { networkErrorMessage, wasNotSent, withUnknownOutcome } from './network-error.ts'
 import type { CallOutcome } from './policy/breaker.ts'
 import type { Bulkhead } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
@@ -125,6 +125,10 @@ export class ServiceClient {
     let isUnknown = false
     // If the last instance is deregistered between attempts, the previous error is more useful than "no instance".
     let lastError: unknown
+    const backOff = (delayMs: number): Promise<void> =>
+      sleep(runtime, delayMs, request.init.signal ?? undefined).catch((error: unknown) => {
+        throw isUnknown ? withUnknownOutcome(error) : error
+      })
     for (let attempt = 1, resends = 0; ; resends++) {
       if (resends > 0) span?.setAttribute('http.request.resend_count', resends)
       const selected = this.#balancer.choose(this.#instances.all, request, tried)
@@ -133,6 +137,14 @@ export class ServiceClient {
         selected === undefined
           ? { error: lastError ?? this.#noInstanceError(), isFinal: false }
           : await this.#sendHedged(call, selected)
+      // This call conflicts with its own earlier attempt. The caller would take the 409 for a refusal.
+      if (isUnknown && 'response' in result && isInProgress(result.response)) {
+        discard(result.response)
+        await backOff(Math.min(backoffMs(CALL_BACKOFF, resends, runtime.random.next()), context.leftMs))
+        if (!context.isExpired) continue
+        const message = `${this.#service} is still handling the request: retry with the same idempotencyKey`
+        throw new DureError('timeout', message, { outcome: 'unknown', retryable: true })
+      }
       if ('error' in result) lastError = result.error
       isUnknown ||= mayHaveHadEffect(result)
       const isUnsent = 'error' in result && !mayHaveHadEffect(result)
@@ -147,7 +159,7 @@ export class ServiceClient {
         throw isUnknown ? withUnknownOutcome(result.error) : result.error
       }
       if ('response' in result) discard(result.response)
-      await sleep(runtime, delayMs, request.init.signal ?? undefined)
+      await backOff(delayMs)
     }
   }
 
@@ -265,9 +277,6 @@ const mayHaveHadEffect = (result: AttemptResult): boolean =>
     ? result.response.status !== 503
     : result.error instanceof DureError && result.error.outcome === 'unknown'
 
-/** Marks the outcome of the last error as `unknown`, because an earlier attempt may have taken effect. */
-function withUnknownOutcome(error: unknown): unknown {
-  if (!(error instanceof DureError) || error.outcome === 'unknown') return error
-  const { code, message, retryable, cause } = error
-  return new DureError(code, message, { outcome: 'unknown', retryable, cause })
-}
+/** Whether `idempotent` has responded that it is still handling a request with the same key. */
+const isInProgress = (response: Response): boolean =>
+  response.status === 409 && response.headers.has('retry-after')

@@ -61,15 +61,25 @@ export class Service {
   readonly #onTrouble: OnTrouble | undefined
   readonly #anomalies = new AnomalyDetector()
   readonly #bulkhead: Bulkhead
+  /** The object whose watch of the instances this one uses, because a watch lasts as long as the store. */
+  readonly #shared: Service
+  #watcher: InstanceWatcher | undefined
   #client: ServiceClient | undefined
 
-  constructor(context: BlockContext, session: ClaimSession, name: string, options: ServiceOptions = {}) {
+  constructor(
+    context: BlockContext,
+    session: ClaimSession,
+    name: string,
+    options: ServiceOptions = {},
+    shared?: Service,
+  ) {
     checkResourceName('service', name)
     checkOptionNames(context, options, { call: 'dure.service', names: serviceNames })
     checkOnTrouble(options.onTrouble)
     checkNumbers(options)
     this.#bulkhead = new Bulkhead(options)
     this.#onTrouble = options.onTrouble
+    this.#shared = shared ?? this
     this.name = name
     this.#context = context
     this.#session = session
@@ -110,7 +120,7 @@ export class Service {
     const report = breakerReporter(this.#context, `service ${this.name}`)
     return new ServiceClient(this.#context, this.name, {
       bulkhead: this.#bulkhead,
-      instances: new InstanceWatcher(this.#context, this.name),
+      instances: (this.#shared.#watcher ??= new InstanceWatcher(this.#context, this.name)),
       balancer: new LoadBalancer(this.#context.runtime, (instance, route, state) => {
         const by = this.#context.runtime.name ?? ''
         const now = state === 'gone' ? ({ state: 'closed', isGone: true } as const) : { state }

@@ -48,8 +48,9 @@ const claimedRequests = new WeakMap<object, { readonly isScoped: boolean; isUnid
 export const idempotencyKeyOf = (request: RequestHead): string | undefined =>
   SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
 
-/** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
+/** The deadline of a request without `dure-timeout-ms`. */
 const TIMEOUT_MS = 60_000
+const TIMEOUT_MS_MAX = 24 * 60 * 60_000
 /**
  * Statuses that mean that the request was not processed. Such responses are not stored, so a retry runs the handler.
  */
@@ -118,9 +119,9 @@ export class IncomingRequests {
     responder: Responder,
   ): Promise<Replacement | undefined> {
     const key = idempotencyKeyOf(request)
-    const deadlineMs = deadlineOf(this.#context.runtime, request)
+    const deadline = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
-      await this.#respond(request, responder, { deadlineMs })
+      await this.#respond(request, responder, deadline)
       return undefined
     }
     const { native, options } = request
@@ -166,7 +167,7 @@ export class IncomingRequests {
     const idempotencyKey = this.#handlerKey(claim, key)
     let response: HandlerResponse = { status: 500, reason: unreplayableBecause.missing }
     try {
-      await this.#respond(request, responder, { deadlineMs, idempotencyKey }, async () => {
+      await this.#respond(request, responder, { ...deadline, idempotencyKey }, async () => {
         response = await responder.response()
         return response.status
       })
@@ -191,7 +192,7 @@ export class IncomingRequests {
     const { runtime } = this.#context
     const isRetried = request.header(headers.retried) !== undefined
     const call = new CallContext(runtime.clock, {
-      deadlineMs: deadlineOf(runtime, request),
+      ...deadlineOf(runtime, request),
       isRetried,
       hasEnded,
     })
@@ -281,7 +282,7 @@ export class IncomingRequests {
   #respond(
     request: RequestHead,
     responder: Responder,
-    options: { readonly deadlineMs: number; readonly idempotencyKey?: string },
+    options: ReturnType<typeof deadlineOf> & { readonly idempotencyKey?: string },
     collect?: () => Promise<number>,
   ): Promise<void> {
     const shouldStore = collect !== undefined
@@ -336,9 +337,11 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
   }
 }
 
-function deadlineOf(runtime: BlockRuntime, request: RequestHead): number {
+function deadlineOf(runtime: BlockRuntime, request: RequestHead): { deadlineMs: number; isAssumed: boolean } {
   const requestedMs = Number(request.header(headers.timeoutMs))
-  return runtime.clock.monotonicMs() + (requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MS) : TIMEOUT_MS)
+  const isAssumed = !(requestedMs > 0)
+  const timeoutMs = isAssumed ? TIMEOUT_MS : Math.min(requestedMs, TIMEOUT_MS_MAX)
+  return { deadlineMs: runtime.clock.monotonicMs() + timeoutMs, isAssumed }
 }
 
 function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredResponse {
