@@ -20,6 +20,8 @@ import type { SagaRun } from '../saga/saga-run.ts'
 import type { Step, Steps } from '../saga/steps.ts'
 import { fitKey } from '../saga/storage/saga-rows.ts'
 import { sendMessage } from '../saga/storage/update-saga.ts'
+import { withUnknownOutcome } from '../service/network-error.ts'
+import { describedUrl } from '../service/service-rows.ts'
 import { type HoldRequest, requestHold } from './hold-request.ts'
 import { Tries, type TryChain } from './tries.ts'
 
@@ -127,7 +129,10 @@ export class Reservations {
     const untilMs = this.#nowMs() + timeoutMs
     const run = await this.#saga.start({ untilMs }, { id, timeoutMs, signal })
     const needed = run.isDuplicate ? undefined : await this.#decide(run, body, untilMs, signal)
-    if ((await this.#decisionOf(run, needed, timeoutMs, signal)) === 'confirm') return
+    const decision = await this.#decisionOf(run, needed, timeoutMs, signal).catch((error: unknown) => {
+      throw withUnknownOutcome(error)
+    })
+    if (decision === 'confirm') return
     throw new DureError('not-acquired', `the reservation ${id} was cancelled: retry with another id`)
   }
 
@@ -165,8 +170,11 @@ export class Reservations {
       }
       if (isOver.signal.aborted) throw alreadyDecided(run.id)
       // Record the participant in the coordinating saga before sending its try request, so that its hold is cancelled
-      // if this process dies.
-      const message = send(branch, `part ${place}`)
+      // if this process dies. Messages share one row, so concurrent ones would only conflict.
+      const message = Promise.resolve(sends.at(-1)).then(() => {
+        if (isOver.signal.aborted) throw alreadyDecided(run.id)
+        return send(branch, `part ${place}`)
+      })
       sends.push(Promise.allSettled([message]))
       await message
       // Do not send the try request once the reservation is decided. The coordinating saga ignores participants
@@ -384,9 +392,10 @@ const alreadyDecided = (id: string): DureError =>
   new DureError('timeout', `the reservation ${id} is already decided, so it accepts no further try`)
 
 function checkUrl(url: string): void {
-  if (typeof url === 'string' && URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return
+  const parsed = typeof url === 'string' && URL.canParse(url) ? new URL(url) : undefined
+  if (parsed && /^https?:$/.test(parsed.protocol) && !parsed.username && !parsed.password) return
   refuseArgument(
-    `the URL of the participant is ${described(url)}`,
-    'use a URL that begins with http:// or https://',
+    `the URL of the participant is ${describedUrl(url)}`,
+    'use a URL that begins with http:// or https://, without credentials',
   )
 }

@@ -61,3 +61,32 @@ test('no try is sent after the saga has timed out by a clock that is ahead', () 
     },
   )
 })
+
+const accept = async (): Promise<Response> => new Response(null)
+
+test('an error after the decision to confirm has an unknown outcome', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure, store } = start()
+    const commit = store.commit.bind(store)
+    const reserved = dure.reserve('o-1', async (parts) => {
+      await parts.try('http://stock.test/')
+      store.commit = async (...args) => {
+        const result = await commit(...args)
+        const isDecision = args[0].operations?.some(
+          (put) => 'value' in put && Buffer.from(put.value).includes('"decision"'),
+        )
+        if (result.committed && isDecision) await store.close()
+        return result
+      }
+    })
+    await expect(reserved).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' })
+    await expect(start().dure.reserve('o-1', () => {})).resolves.toBeUndefined()
+  }, accept))
+
+test('concurrent tries do not conflict with each other', () =>
+  inVirtualTime(async ({ start }) => {
+    const reserved = start().dure.reserve('o-1', (parts) =>
+      Promise.all(Array.from({ length: 120 }, () => parts.try('http://stock.test/'))),
+    )
+    await expect(reserved).resolves.toBeUndefined()
+  }, accept))
