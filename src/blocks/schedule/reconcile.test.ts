@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { reconcile } from './reconcile.ts'
 import { readRuns } from './schedule-rows.ts'
 
 test('differences that persist across two passes are repaired, and the result is recorded', () =>
@@ -62,4 +63,16 @@ test('a failed repair does not block the others, and fails the run', () =>
     expect(mended).toEqual(['b'])
     const wrong = { source: () => [], target: [], mend: () => {} } as never
     expect(() => dure.reconcile('index', { everyMs: 60_000 }, wrong)).toThrow('target is')
+  }))
+
+test('a numeric key matches its string, and an entry without a key fails the run', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const run = (entry: unknown) =>
+      reconcile(
+        { store: start().store, runtime },
+        { source: () => [entry as never], target: () => [{ key: '1', value: 4 }], mend() {} },
+        new AbortController().signal,
+      )
+    expect(await run({ key: 1, value: 4 })).toEqual({ compared: 1, mended: 0 })
+    await expect(run({ id: '1', value: 4 })).rejects.toThrow('source listed an entry whose key is undefined')
   }))

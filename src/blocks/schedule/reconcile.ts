@@ -95,22 +95,34 @@ export async function reconcile<Value>(
   return { compared, mended: keys.length, ...(keys.length > 0 && { keys: keys.slice(0, KEYS_MAX) }) }
 }
 
+/** A SQL id must match its string in a cache. Otherwise the cached entry would be deleted as one that the source lacks. */
+function idOf(key: unknown, side: string): string {
+  if (typeof key === 'string' || typeof key === 'number' || typeof key === 'bigint') return String(key)
+  return refuseArgument(
+    `${side} listed an entry whose key is ${described(key)}`,
+    'list objects { key, value } with string keys',
+  )
+}
+
 async function compare<Value>(
   { source, target }: Reconciliation<Value>,
   signal: AbortSignal,
 ): Promise<{ readonly compared: number; readonly differences: ReadonlyMap<string, Difference<Value>> }> {
   // Values are copied, because an iterator may reuse its object, or yield one that changes between the two passes.
-  const unmatched = new Map<string, Value>()
-  for await (const { key, value } of await target(signal)) unmatched.set(key, copyValue(value))
+  const unmatched = new Map<string, ComparedEntry<Value>>()
+  for await (const { key, value } of await target(signal))
+    unmatched.set(idOf(key, 'target'), { key, value: copyValue(value) })
   const differences = new Map<string, Difference<Value>>()
   let compared = 0
   for await (const { key, value } of await source(signal)) {
     compared++
-    const found = unmatched.get(key)
-    if (!(unmatched.delete(key) && isDeepStrictEqual(found, value))) {
+    const id = idOf(key, 'source')
+    const found = unmatched.get(id)?.value
+    if (!(unmatched.delete(id) && isDeepStrictEqual(found, value))) {
       differences.set(key, { key, source: copyValue(value), target: found })
     }
   }
-  for (const [key, value] of unmatched) differences.set(key, { key, source: undefined, target: value })
+  for (const { key, value } of unmatched.values())
+    differences.set(key, { key, source: undefined, target: value })
   return { compared: compared + unmatched.size, differences }
 }
