@@ -1,7 +1,6 @@
 import { Dure } from '../../app/dure.ts'
 import { checkedUrl } from '../../blocks/service/service.ts'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { FaultAgent } from '../chaos/fault-agent.ts'
 import { isResponding } from '../chaos/is-responding.ts'
@@ -10,6 +9,7 @@ import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { pause } from '../pause.ts'
+import { Listing } from './listing.ts'
 
 const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** The restart backoff is reset once a program has run for this long. */
@@ -39,25 +39,26 @@ export async function runService(
   await withStore(context, options, 'service run', async (store) => {
     const service = new Dure(store).service(name)
     await using agent = options.allowFaults ? new FaultAgent(store, name) : undefined
+    await using listing = new Listing(() => service.register({ url: options.url! }))
     let restarts = 0
     while (!interrupted.aborted) {
       const beganMs = performance.now()
       const ended = new AbortController()
       const hung = new AbortController()
-      const program = runProgram(argv, { DURE_SERVICE: name }, [interrupted, hung.signal], (child) => {
-        if (agent !== undefined) agent.child = child
-      })
+      const program = runProgram(
+        argv,
+        { DURE_SERVICE: name },
+        [interrupted, hung.signal, listing.failed],
+        (child) => {
+          if (agent !== undefined) agent.child = child
+        },
+      )
       const watched =
-        options.url === undefined
-          ? undefined
-          : watch(options.url, {
-              register: () => service.register({ url: options.url! }),
-              ended: ended.signal,
-              hung,
-            })
+        options.url === undefined ? undefined : watch(options.url, { listing, ended: ended.signal, hung })
       const code = await program.finally(() => ended.abort())
       if (agent !== undefined) agent.child = undefined
       await watched
+      listing.failed.throwIfAborted()
       if (interrupted.aborted) break
       // A hung program may exit with 0 in response to our SIGTERM, and must still be restarted.
       if (code === 0 && !hung.signal.aborted) return
@@ -78,32 +79,25 @@ export async function runService(
 async function watch(
   url: string,
   {
-    register,
+    listing,
     ended,
     hung,
   }: {
-    readonly register: () => Promise<AsyncDisposable>
+    readonly listing: Listing
     readonly ended: AbortSignal
     readonly hung: AbortController
   },
 ): Promise<void> {
-  let listed: AsyncDisposable | undefined
   let answeredMs: number | undefined
   while (!ended.aborted) {
     if (await isResponding(url, ended)) {
       answeredMs = performance.now()
-      listed ??= await register().catch(ignoreUnavailable)
+      listing.set(true)
     } else if (answeredMs !== undefined) {
-      await listed?.[Symbol.asyncDispose]()
-      listed = undefined
+      listing.set(false)
       if (performance.now() - answeredMs > SILENCE_MS) hung.abort()
     }
     await pause(POLL_MS, ended)
   }
-  await listed?.[Symbol.asyncDispose]()
-}
-
-function ignoreUnavailable(error: unknown): undefined {
-  if (error instanceof DureError && error.retryable) return undefined
-  throw error
+  listing.set(false)
 }

@@ -64,3 +64,16 @@ test('a program that hung is started again, although it then ends well', async (
   interrupted.abort()
   expect((await ended).stderr).toContain('hanging stopped responding')
 })
+
+test('a program is supervised while the store does not respond', async () => {
+  const [port] = await freePorts(1)
+  const store = new ReferenceStore(model)
+  store.lease = () => new Promise(() => {})
+  const program = `let asked = 0
+    require('http').createServer((_, response) => asked++ ? process.exit(0) : response.end()).listen(${port}, '127.0.0.1')`
+  const words = ['--url', `http://127.0.0.1:${port}`, '--', process.execPath, '-e', program]
+  const { code } = await runInProcess(['--connect', '127.0.0.1:7001', 'service', 'run', 'a', ...words], {
+    store: () => store,
+  })
+  expect(code).toBe(0)
+})
