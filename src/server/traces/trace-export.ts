@@ -125,7 +125,7 @@ export class TraceExport {
     try {
       const headers = { 'content-type': 'application/json' }
       const { signal } = this.#abortController
-      const response = await nodeFetch(this.#url, { method: 'POST', headers, body, signal }, TIMEOUT_MS)
+      const response = await nodeFetch(this.#url.href, { method: 'POST', headers, body, signal }, TIMEOUT_MS)
       return await readExportResponse(response, spans.length, format)
     } catch (error) {
       return { kind: 'retry', problem: String((error as Error).cause ?? error) }
