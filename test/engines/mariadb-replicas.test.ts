@@ -165,6 +165,22 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
       await expect(rows(db.replica, `insert into noted values (${id}, 0)`)).rejects.toThrow(/read.only/i)
   })
 
+  test('found_rows() and warnings refer to the previous statement, or are refused', async () => {
+    await using db = open()
+    const connection = await db.pool.promise().getConnection()
+    const total = async () => (await connection.query('select found_rows() as total'))[0]
+    await connection.query('select seq from seq_1_to_9')
+    await expect(total()).rejects.toThrow('same transaction')
+    await expect(connection.query('show warnings')).rejects.toThrow('same transaction')
+    await connection.query("select 'found_rows ()' as warning_count")
+    await connection.query('select sql_calc_found_rows seq from seq_1_to_9 limit 2')
+    expect(await total()).toEqual([{ total: 9 }])
+    await connection.query('select abs(1 / 0)')
+    await expect(total()).rejects.toThrow('same transaction')
+    expect((await connection.query('show warnings'))[0]).toHaveLength(1)
+    connection.release()
+  })
+
   test("kind: 'mysql' is refused", async () => {
     await using db = dure.databases({ kind: 'mysql', primary: servers.urls[0]! })
     await expect(rows(db.pool, 'select 1')).rejects.toMatchObject({

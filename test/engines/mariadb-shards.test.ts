@@ -442,6 +442,8 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       'begin not atomic commit; end',
       'lock tables bought write',
       'select row_count()',
+      'show warnings',
+      'select @@warning_count',
     ]) {
       await expect.soft(rowsOf(pool, text), text).rejects.toMatchObject({ code: 'invalid' })
     }

@@ -5,6 +5,7 @@ import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import { CheckedOutConnection, releasedError } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
 import { isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
+import { type Diagnostic, diagnosticOf, refuseDiagnostic } from './previous-statement.ts'
 import { headerOf, rowsOf, type Statement, type StatementResult, send } from './statement.ts'
 
 /** The bits of MariaDB's server status flags that mean "in a transaction" and "autocommit is on". */
@@ -46,6 +47,8 @@ export class RoutedConnection extends CheckedOutConnection {
   #isStatusStale = false
   /** Whether the latest statement has no callback and no reader, so that it runs to its end unattended. */
   #isUnattended = false
+  /** What the latest statement left on a borrowed connection, or a position query has overwritten. */
+  #lostDiagnostics: readonly Diagnostic[] = []
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
     super(driver, config)
@@ -66,6 +69,7 @@ export class RoutedConnection extends CheckedOutConnection {
     this.#enqueue(async () => {
       const { client, report } = await this.#hold()
       this.#isStatusStale = true
+      this.#lostDiagnostics = []
       this.#isUnattended = command.listenerCount('result') === 0
       // This class never sees the response to a streamed write, so it cannot record the write's GTID. Send the
       // session's next read to the primary instead.
@@ -84,11 +88,13 @@ export class RoutedConnection extends CheckedOutConnection {
   }
 
   async #run(statement: Statement): Promise<StatementResult> {
+    if (this.#lostDiagnostics.some((lost) => lost === diagnosticOf(statement.text))) refuseDiagnostic()
     if (
       this.#holding === undefined &&
       this.#route === 'by-statement' &&
       this.#servers.onlyReads(statement.text)
     ) {
+      this.#lostDiagnostics = ['count', 'warnings']
       try {
         return await this.#servers.query(statement)
       } catch (error) {
@@ -131,15 +137,14 @@ export class RoutedConnection extends CheckedOutConnection {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     this.#isUnattended = false
+    this.#lostDiagnostics = []
     try {
       const response = await send(client, statement)
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
-      // Do not fail the write if its log position cannot be queried, because the write has succeeded. Send the
-      // session's next read to the primary instead.
-      const at = await this.#writtenAt(client, statement, response).catch(() =>
-        session.markInDoubt(report.system),
-      )
-      if (at !== undefined) this.#servers.recordWrite(report, session, at)
+      const reported = this.#writtenAt(statement, response)
+      const at = reported === 'ask' ? await this.#queryPosition(client, statement) : reported
+      if (at === 'unknown') session.markInDoubt(report.system)
+      else if (at !== undefined) this.#servers.recordWrite(report, session, at)
       return response
     } catch (error) {
       this.#isStatusStale = true
@@ -149,27 +154,28 @@ export class RoutedConnection extends CheckedOutConnection {
     }
   }
 
-  /** The log position of the statement's commit, if it committed anything. */
-  async #writtenAt(
-    client: PoolConnection,
-    statement: Statement,
-    response: StatementResult,
-  ): Promise<bigint | undefined> {
+  async #queryPosition(client: PoolConnection, { text }: Statement): Promise<bigint | 'unknown'> {
+    // The application calls `found_rows()` next, which would count the rows of the position query.
+    if (/sql_calc_found_rows/i.test(text)) return 'unknown'
+    this.#lostDiagnostics = ['count']
+    // The write has succeeded, so do not fail it. The session's next read goes to the primary instead.
+    return this.#servers.positionOf(client).catch(() => 'unknown')
+  }
+
+  /** The log position of the statement's commit, if it committed anything, or `ask` if the response does not tell. */
+  #writtenAt(statement: Statement, response: StatementResult): bigint | 'ask' | undefined {
     const header = headerOf(response)
     const last = header ?? lastHeaderOf(response)
     if (last !== undefined) {
       this.#status = last.serverStatus
       this.#isStatusStale = false
     }
-    if (header !== undefined) {
-      const at = this.#servers.dialect.positionAfter(header)
-      return at === 'ask' ? this.#servers.positionOf(client) : at
-    }
+    if (header !== undefined) return this.#servers.dialect.positionAfter(header)
     // A response with rows carries no GTID, so query the position if the statement may have committed a write. Examples
     // are `insert … returning`, a procedure call, and several statements in one string.
     const isUncommitted = this.#isOpen && !this.#isStatusStale && last === undefined
     if (isUncommitted || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
-    return this.#servers.positionOf(client)
+    return 'ask'
   }
 
   /** Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user. */

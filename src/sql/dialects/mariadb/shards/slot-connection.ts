@@ -6,6 +6,7 @@ import type { SlotRoute } from '../../../shards/shard-router.ts'
 import { CheckedOutConnection, emitResult, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
 import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
+import { refuseDiagnostic } from '../replicas/previous-statement.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
 import type { Rows, Statement, StatementResult } from '../replicas/statement.ts'
 import { readAndCheck, readOnShard } from './checked-read.ts'
@@ -135,13 +136,7 @@ export class SlotConnection extends CheckedOutConnection {
       return response
     }
     if (this.#transaction !== 'none') return this.#runInTransaction(statement)
-    if (kind === 'of-last') {
-      const advice = 'call them in the same transaction, or use affectedRows'
-      throw new DureError(
-        'invalid',
-        `row_count() and found_rows() would refer to one of Dure's own statements: ${advice}`,
-      )
-    }
+    if (kind === 'of-last') refuseDiagnostic()
     return this.#runAutocommit(statement)
   }
 

@@ -1,10 +1,10 @@
 import { DureError } from '../../../../foundation/errors.ts'
+import { diagnosticOf } from '../replicas/previous-statement.ts'
 import { wordsOf } from '../replicas/read-only-statement.ts'
 
 /**
  * How a statement affects a transaction. `rows` is an ordinary query or write, which can end a transaction only by
- * failing. `of-last` is an ordinary statement that calls `row_count()` or `found_rows()`, and so depends on the
- * previous statement.
+ * failing. `of-last` is an ordinary statement that asks about the previous one, as `row_count()` does.
  */
 export type StatementKind = 'setting' | 'begin' | 'commit' | 'rollback' | 'rows' | 'of-last'
 
@@ -34,8 +34,7 @@ export function kindOf(text: string): StatementKind {
       'use select, insert, update, delete, replace and transactions here, and each() for other statements',
     )
   }
-  const isOfLast = words.some((word, i) => /^(row_count|found_rows)$/.test(word) && words[i + 1] === '(')
-  return kind === 'rows' && isOfLast ? 'of-last' : kind
+  return kind === 'rows' && diagnosticOf(text) !== undefined ? 'of-last' : kind
 }
 
 function refuse(found: string, advice: string): never {
