@@ -181,6 +181,14 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     connection.release()
   })
 
+  test('in a pool of one connection, a setting affects later reads', async () => {
+    const [primary, ...replicas] = servers.urls as [string, ...string[]]
+    await using db = dure.databases({ kind: 'mariadb', primary, replicas, pool: { connectionLimit: 1 } })
+    await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
+    await rows(db.pool, "set time_zone = '+09:07'")
+    expect(await rows(db.pool, 'select minute(from_unixtime(0)) as n')).toEqual([{ n: 7 }])
+  })
+
   test("kind: 'mysql' is refused", async () => {
     await using db = dure.databases({ kind: 'mysql', primary: servers.urls[0]! })
     await expect(rows(db.pool, 'select 1')).rejects.toMatchObject({

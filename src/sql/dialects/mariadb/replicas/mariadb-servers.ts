@@ -23,9 +23,30 @@ const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SH
  */
 const PERMANENT_CODES = /^(ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)|unsupported$)/
 
+/** Matches a statement that changes the session's settings. Two-phase commit restores its own from a user variable. */
+const SESSION_SETTING = /(^|;|\*\/)\s*(use\s|set\s+(?!\s|transaction\b|statement\b|@\w|[^;]*@dure_))/i
+
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
   readonly dialect = this.all[0]!.dialect
   readonly #readOnlyCache = new StatementCache(isReadOnlyStatement)
+  #isConfigured = false
+
+  /**
+   * In a pool of one connection, the application can expect a setting to affect its later reads. They therefore go to
+   * the primary until that connection is replaced.
+   */
+  recordStatement(text: string): void {
+    const { pool } = this.all[this.table.primary ?? 0]!
+    if (this.#isConfigured || Number(pool.config.connectionLimit) !== 1 || !SESSION_SETTING.test(text)) return
+    this.#isConfigured = true
+    pool.once('connection', () => {
+      this.#isConfigured = false
+    })
+  }
+
+  protected override get isPinnedToPrimary(): boolean {
+    return this.#isConfigured
+  }
 
   onlyReads(text: string): boolean {
     return this.#readOnlyCache.of(text)

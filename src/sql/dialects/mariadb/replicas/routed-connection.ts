@@ -75,6 +75,7 @@ export class RoutedConnection extends CheckedOutConnection {
       // session's next read to the primary instead.
       if (!this.#servers.onlyReads(text))
         command.prependOnceListener('end', () => session.markInDoubt(report.system))
+      this.#servers.recordStatement(text)
       client.query(command as never)
     }).catch((error: unknown) => command.emit('error', error))
   }
@@ -141,6 +142,7 @@ export class RoutedConnection extends CheckedOutConnection {
     try {
       const response = await send(client, statement)
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
+      else this.#servers.recordStatement(statement.text)
       const reported = this.#writtenAt(statement, response)
       const at = reported === 'ask' ? await this.#queryPosition(client, statement) : reported
       if (at === 'unknown') session.markInDoubt(report.system)
