@@ -72,6 +72,14 @@ describe.runIf(requireMariadb())(
       expect(await pendingCount()).toBe(0)
     })
 
+    test('an array is refused as a list, and accepted as JSON', async () => {
+      await using dure = await open({ engine: engine() })
+      await using both = joined(dure)
+      const run = (text: string) => both.transact(({ bank }) => bank.query(text, ['a', ['a', 'b']]))
+      await expect(run('select ? not in (?)')).rejects.toThrow('value 2 is an array')
+      expect((await run("select 1 from dual where 'a' in (?) and json_length(?) = 2")).rowCount).toBe(1)
+    })
+
     test('an inner rollback changes nothing, even if its error is caught', async () => {
       await using dure = await open({ engine: engine() })
       await using both = joined(dure)

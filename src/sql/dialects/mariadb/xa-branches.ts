@@ -206,12 +206,27 @@ function branchOn(
   }
 }
 
+/** A parameter is one value, so the server would compare with the array's JSON, and `not in` would match every row. */
+function refuseArrayAsList(text: string, values: readonly unknown[]): void {
+  if (!Array.isArray(values) || !values.some(Array.isArray)) return
+  const words = [...wordsOf(text)]
+  let parameter = 0
+  for (const [i, word] of words.entries()) {
+    if (word === '?' && Array.isArray(values[parameter++]) && words[i - 2] === 'in' && words[i - 1] === '(')
+      throw new DureError(
+        'invalid',
+        `value ${parameter} is an array, which "in (?)" does not expand here: write one ? for each element`,
+      )
+  }
+}
+
 /**
  * Wraps a connection as the `SqlTransaction` that the application uses. Values are sent as parameters, never
  * interpolated into the SQL.
  */
 const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlTransaction => ({
   async query(text, values = []) {
+    refuseArrayAsList(text, values)
     // Wait for `xa start`, because a statement sent before it would autocommit.
     await started
     const response =
