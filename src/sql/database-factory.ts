@@ -94,7 +94,7 @@ export class DatabaseFactory {
       loadDriver: () => loadPackage(driver, purpose),
       reporter: () => {
         const reporter = new DatabaseReporter(this.#context)
-        return (name, servers) => reporter.report(name, servers)
+        return (...status) => reporter.report(...status)
       },
       onOpenTransaction: (name) =>
         logOf(this.#context).warnOnce(

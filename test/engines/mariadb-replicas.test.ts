@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import type { Pool, RowDataPacket } from 'mysql2'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { internal } from '../../src/foundation/internal.ts'
@@ -187,6 +187,24 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
     await rows(db.pool, "set time_zone = '+09:07'")
     expect(await rows(db.pool, 'select minute(from_unixtime(0)) as n')).toEqual([{ n: 7 }])
+  })
+
+  test('a writable replica is reported, and is not the primary while it is disconnected', async () => {
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+    await using logging = new Dure(new ReferenceStore(model), nodeTime, { logger })
+    const [primary, ...replicas] = servers.urls as [string, ...string[]]
+    await using db = logging.databases({ kind: 'mariadb', primary, replicas })
+    try {
+      await servers.query('2', 'set global read_only = 0')
+      await servers.cutOff(['2'])
+      await expect.poll(async () => (await db.status()).map(({ role }) => role)).not.toContain('unknown')
+      expect(await rows(db.primary, 'select @@server_id as id')).toEqual([{ id: 1 }])
+      expect(logger.warn.mock.calls.map(([{ event }]) => event)).toEqual(['replica-writable'])
+    } finally {
+      await servers.query('2', 'set global read_only = 1')
+      await servers.cutOff([])
+    }
   })
 
   test("kind: 'mysql' is refused", async () => {

@@ -23,7 +23,11 @@ export class DatabaseReporter {
     this.#id = context.runtime.random.id().toString(36)
   }
 
-  report(database: string, servers: readonly DatabaseServer[]): void {
+  report(
+    database: string,
+    servers: readonly DatabaseServer[],
+    writableReplicas: readonly string[] = [],
+  ): void {
     const { store, runtime } = this.#context
     if (servers.some(({ leftOut }) => leftOut === 'no-position')) {
       const where = `database ${database}`
@@ -36,6 +40,12 @@ export class DatabaseReporter {
       logOf(this.#context).warnOnce(
         { event: 'replicas-unused', where: `replica ${name}` },
         `replica ${name} holds another database than ${database}, so it is not used. Correct its URL`,
+      )
+    }
+    for (const name of writableReplicas) {
+      logOf(this.#context).warnOnce(
+        { event: 'replica-writable', where: `replica ${name}` },
+        `replica ${name} accepts writes, so it counts as the primary once its replication stops. Set read_only=1 on it, or run "stop slave" to complete its promotion`,
       )
     }
     const nowMs = runtime.clock.monotonicMs()

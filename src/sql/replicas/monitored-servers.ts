@@ -199,7 +199,10 @@ export abstract class MonitoredServers<Client extends object, Server extends Poo
     const settled = Promise.all(polls).then(() => {
       this.#polledAtMs = performance.now()
       primary.resolve()
-      this.#onStatus(this.all[0]!.name, this.#currentStatus())
+      const writable = this.all.flatMap(({ name }, index) =>
+        this.table.reportOf(index)?.isWritableReplica ? [name] : [],
+      )
+      this.#onStatus(this.all[0]!.name, this.#currentStatus(), writable)
     })
     return { primary: primary.promise, settled }
   }

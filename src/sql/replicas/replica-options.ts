@@ -1,8 +1,7 @@
 import { checkPasswordIsEscaped } from '../../drivers/check-url.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { DatabaseServer } from '../../ports/sql/database-server.ts'
-import type { Limits } from './servers-dependencies.ts'
+import type { Limits, StatusListener } from './servers-dependencies.ts'
 import type { SqlSessions } from './sql-sessions.ts'
 
 const LAG_MS = 10_000
@@ -29,7 +28,7 @@ export interface DatabaseDependencies {
   readonly sessions: SqlSessions
   readonly loadDriver: () => object
   /** Creates a listener that periodically receives the status of a database's servers while they are in use. */
-  readonly reporter: () => (database: string, servers: readonly DatabaseServer[]) => void
+  readonly reporter: () => StatusListener
   /** Called when a client is released in a transaction, which is then rolled back. */
   readonly onOpenTransaction?: (database: string) => void
 }

@@ -23,6 +23,8 @@ export interface ServerReport {
   readonly lineage?: readonly string[]
   /** Set if epoch numbers can only be compared for equality: a higher epoch does not mean a more recent primary. */
   readonly isUnordered?: true
+  /** The server accepts writes but still replicates, so a higher epoch does not show that it was promoted. */
+  readonly isWritableReplica?: boolean
   /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
   readonly hidesPosition?: true
 }
@@ -134,7 +136,8 @@ export class ServerTable {
         isUnreachable: true,
       }
       if (report?.isPrimary !== true || isForeign(report, this.reportOf(0))) return -1
-      return (report.isUnordered || !hasEpochs ? 0 : 2 * report.position.epoch) + (isUnreachable ? 0 : 1)
+      const isOrdered = hasEpochs && !report.isUnordered && !report.isWritableReplica
+      return (isOrdered ? 2 * report.position.epoch : 0) + (isUnreachable ? 0 : 1)
     }
     if (rank(this.#primary) < 0) this.#primary = undefined
     for (const index of this.#servers.keys()) {

@@ -8,7 +8,11 @@ export interface Limits {
   readonly connectMs: number
 }
 
-export type StatusListener = (database: string, servers: readonly DatabaseServer[]) => void
+export type StatusListener = (
+  database: string,
+  servers: readonly DatabaseServer[],
+  writableReplicas: readonly string[],
+) => void
 
 export interface ServersDependencies {
   readonly sessions: SqlSessions

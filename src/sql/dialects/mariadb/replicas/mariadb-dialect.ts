@@ -15,6 +15,7 @@ const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
   crc32(concat_ws('/', @@hostname, @@port, @@server_id)) as instance,
   (select variable_value from information_schema.global_status where variable_name = 'SLAVE_RUNNING') as following,
+  (select variable_value from information_schema.global_status where variable_name = 'SLAVES_RUNNING') as appliers,
   @@gtid_binlog_state as written, @@gtid_slave_pos as replayed`
 
 const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
@@ -32,16 +33,19 @@ export function readReport(row: Row): ServerReport {
   const server = Number(row.server)
   const replayed = gtidsOf(row.replayed, domain)
   const system = Number(row.system).toString(36)
-  if (!/^(0|off)$/i.test(String(row.is_read_only)) || row.following === 'ON') {
+  const isWritable = /^(0|off)$/i.test(String(row.is_read_only))
+  // `following` is off while a replica reconnects, but its applier keeps running.
+  const common = { system, isWritableReplica: isWritable && Number(row.appliers) > 0 }
+  if (!isWritable || String(row.following) === 'ON') {
     const last = latest(replayed)
     const at = last?.at ?? 0n
-    return { system, isPrimary: false, position: { epoch: 0, at }, lineage: lineageOf(last?.server, last) }
+    return { ...common, isPrimary: false, position: { epoch: 0, at }, lineage: lineageOf(last?.server, last) }
   }
   const written = gtidsOf(row.written, domain)
   const before = latest([...written, ...replayed].filter((gtid) => gtid.server !== server))
   const position = { epoch: 1 + Number(before?.at ?? 0n), at: latest([...written, ...replayed])?.at ?? 0n }
   const instance = Number(row.instance).toString(36)
-  return { system, instance, isPrimary: true, position, lineage: lineageOf(server, before) }
+  return { ...common, instance, isPrimary: true, position, lineage: lineageOf(server, before) }
 }
 
 const latest = (gtids: readonly Gtid[]): Gtid | undefined =>
