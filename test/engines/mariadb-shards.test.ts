@@ -430,6 +430,32 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await idsOn('a')).toContain(id)
   })
 
+  test.for([{ rowsAsArray: true }, { nestTables: true }])('a pool may have %o', async (pool) => {
+    await using shop = open('Ab', { pool })
+    await fill(shop, 4)
+    await shop.rebalance(tables, { without: ['b'] })
+    expect(await rowsOf(shop.on(3).pool, 'select id from customer where id = 3')).toEqual([
+      pool.rowsAsArray ? [3] : { customer: { id: 3 } },
+    ])
+  })
+
+  test('a write that times out does not wait for the server', async () => {
+    await using shop = open('a')
+    await fill(shop, 1)
+    const pool = shop.on(0).pool.promise()
+    const holder = await pool.getConnection()
+    await holder.beginTransaction()
+    await holder.query("update customer set name = 'held'")
+    const late = pool.query({ sql: "update customer set name = 'late'", timeout: 50 })
+    let code: unknown
+    late.catch((error) => (code = error.code))
+    // The server would wait 50 seconds for the lock.
+    await expect.poll(() => code, { timeout: 20_000 }).toBe('PROTOCOL_SEQUENCE_TIMEOUT')
+    await holder.commit()
+    holder.release()
+    expect((await pool.query('select name from customer for update'))[0]).toEqual([{ name: 'held' }])
+  })
+
   test('nothing is written after MariaDB has ended a transaction, and what would end one is refused', async () => {
     await using shop = open('a')
     await fill(shop, 2)

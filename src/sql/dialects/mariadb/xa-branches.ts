@@ -8,6 +8,7 @@ import { HeldConnections } from '../held-connections.ts'
 import { refuseInnerCommit } from '../inner-commit.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
 import { wordsOf } from './replicas/read-only-statement.ts'
+import { PLAIN_ROWS } from './replicas/statement.ts'
 import { rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
@@ -245,7 +246,7 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
 })
 
 const runSql = async (connection: PoolConnection, sql: string): Promise<RowDataPacket[]> =>
-  (await connection.query<RowDataPacket[]>({ sql, timeout: QUERY_TIMEOUT_MS }))[0]
+  (await connection.query<RowDataPacket[]>({ sql, ...PLAIN_ROWS, timeout: QUERY_TIMEOUT_MS }))[0]
 
 /** Lists the IDs of the prepared XA transactions of all databases on the server. */
 const idsOn = async (connection: PoolConnection): Promise<readonly string[]> =>

@@ -5,6 +5,7 @@ import { systemOfShard } from '../../../shards/shard-map.ts'
 import { explainReportError } from './explain-report-error.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
+import { PLAIN_ROWS } from './statement.ts'
 
 /**
  * Queries a server's replication role and GTID position, without needing privileges. The result column `system`
@@ -106,10 +107,12 @@ export function probeOf(dialect: GtidDialect, connect: (settings: ConnectionOpti
     return {
       rows: (sql) =>
         new Promise((resolve, reject) => {
-          connection.query<RowDataPacket[]>({ sql, timeout: PROBE_TIMEOUT_MS }, (error, rows) =>
-            error === null
-              ? resolve(rows)
-              : reject(sql === dialect.report ? explainReportError(dialect, error) : error),
+          connection.query<RowDataPacket[]>(
+            { sql, ...PLAIN_ROWS, timeout: PROBE_TIMEOUT_MS },
+            (error, rows) =>
+              error === null
+                ? resolve(rows)
+                : reject(sql === dialect.report ? explainReportError(dialect, error) : error),
           )
         }),
       end: () => connection.destroy(),

@@ -3,6 +3,7 @@ import { isReadOnlyStatement } from './read-only-statement.ts'
 
 test.each([
   'select 1',
+  "select 1 /*module='orders'*/",
   ' (select id from orders) union (select id from old) ;',
   "select replace(name, 'a', 'b'), `delete` from `update` where note = 'it\\'s; delete from x' -- insert",
   'with recent as (select * from orders) select count(*) from recent # delete',

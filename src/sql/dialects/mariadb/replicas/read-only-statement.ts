@@ -46,7 +46,7 @@ export function isReadOnlyStatement(text: string): boolean {
  * words; anything else. An unterminated literal does not match.
  */
 const TOKEN =
-  /(\s+|--(?=\s|$)[^\n]*|#[^\n]*|\/\*(?![!+M])(?:[^*]|\*(?!\/))*\*\/)|('(?:[^'\\]|\\[\s\S]|'')*'|"(?:[^"\\]|\\[\s\S]|"")*")|(`(?:[^`]|``)*`)|([\w$\u0080-\uffff]+)|(\/(?!\*)|[^'"`/])/iy
+  /(\s+|--(?=\s|$)[^\n]*|#[^\n]*|\/\*(?![!+]|M!)(?:[^*]|\*(?!\/))*\*\/)|('(?:[^'\\]|\\[\s\S]|'')*'|"(?:[^"\\]|\\[\s\S]|"")*")|(`(?:[^`]|``)*`)|([\w$\u0080-\uffff]+)|(\/(?!\*)|[^'"`/])/iy
 
 /**
  * Yields lower-case words and punctuation. Literals and identifiers keep their quotes, and comments are skipped. Yields

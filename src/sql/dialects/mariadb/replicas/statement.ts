@@ -66,10 +66,19 @@ export const send = (connection: Connection, statement: Statement): Promise<Stat
     )
   })
 
+/** Options for Dure's own statements, which read columns by name whatever row format the pool has. */
+export const PLAIN_ROWS = { rowsAsArray: false, nestTables: false } as const
+
 /** Runs one of Dure's own statements and returns its rows. */
 export const rowsOf = async (connection: Connection, text: string): Promise<Rows> =>
-  (await send(connection, { method: 'query', text, options: text, values: undefined }))
-    .rows as RowDataPacket[]
+  (
+    await send(connection, {
+      method: 'query',
+      text,
+      options: { sql: text, ...PLAIN_ROWS },
+      values: undefined,
+    })
+  ).rows as RowDataPacket[]
 
 /** The result header of a statement that returns no rows. */
 export const headerOf = ({ rows }: StatementResult): ResultSetHeader | undefined =>

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Connection, TypeCastField } from 'mysql2'
 import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, refuseRecovery } from '../../../shards/verify-move.ts'
-import { send } from '../replicas/statement.ts'
+import { PLAIN_ROWS, send } from '../replicas/statement.ts'
 import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
 import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
@@ -23,7 +23,7 @@ const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AU
 export async function sqlRunner(connection: Connection): Promise<RunSql> {
   const typeCast = (field: TypeCastField) => field.string()
   const runSql = (async (text: string) => {
-    const options = { sql: text, typeCast, namedPlaceholders: false }
+    const options = { sql: text, ...PLAIN_ROWS, typeCast, namedPlaceholders: false }
     return (await send(connection, { method: 'query', text, options, values: undefined })).rows
   }) as RunSql
   await runSql(SETTINGS)

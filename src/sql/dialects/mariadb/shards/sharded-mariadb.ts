@@ -22,7 +22,7 @@ import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
-import { rowsOf } from '../replicas/statement.ts'
+import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { findTableIn } from './move-rows.ts'
 import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
@@ -257,7 +257,7 @@ export class ShardedMariadb implements AsyncDisposable {
     const [rows] = await this.#databases
       .get(shard)!
       .pool.promise()
-      .query<RowDataPacket[]>(text, [['', ...words]])
+      .query<RowDataPacket[]>({ sql: text, ...PLAIN_ROWS }, [['', ...words]])
     refuseShadowed(
       grouped,
       rows.map(({ name }) => String(name)),

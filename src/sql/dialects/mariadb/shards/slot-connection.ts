@@ -5,7 +5,7 @@ import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
 import { CheckedOutConnection, emitResult, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
-import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
+import { isBroken, isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
 import { refuseDiagnostic } from '../replicas/previous-statement.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
 import type { Rows, Statement, StatementResult } from '../replicas/statement.ts'
@@ -162,6 +162,8 @@ export class SlotConnection extends CheckedOutConnection {
   async #runAutocommit(statement: Statement): Promise<StatementResult> {
     await this.#begin(own('start transaction'))
     const response = await this.#runInTransaction(statement).catch(async (error: unknown) => {
+      // After a timeout, a rollback would wait for the statement.
+      if (isBroken(error)) this.#fail(error)
       await this.#end(own('rollback')).catch(() => undefined)
       throw error
     })
