@@ -201,3 +201,18 @@ test('secured clusters are linked with tokens that appear in no list, log or bac
   ].join()
   for (const token of tokens) expect(shown).not.toContain(token)
 }, 90_000)
+
+test('a new link fills a cleared keyspace again, instead of clearing the other cluster', async () => {
+  const { eu, us } = await linked()
+  const pair = `eu=${eu.peer} us=${us.peer}`
+  expect((await dure(`link remove ${pair} --keyspace typo`)).stderr).toContain('no such link')
+  await dure(`link remove ${pair} --keyspace cat`)
+  await using client = await open({ connect: [us.peer] })
+  await client.clearKeyspace('cat')
+  await dure(`link create ${pair} --keyspace cat`)
+  await soon(async () => [await eu.get('lamp'), await us.get('lamp')]).toEqual(['40', '40'])
+
+  await dure(`link create ${pair} --keyspace later`)
+  await client.createKeyspace('later', { copies: 1, write: 1, read: 1 })
+  await soon(us.links).toContain('is not replicated')
+})

@@ -1,6 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../ports/key-value/version.ts'
+import { tagsOfDeletedKeys } from './deleted-keys.ts'
 import { type Link, type LinkState, linkKey, linkPositionKey, linkStateKey, parseLink } from './link-rows.ts'
 
 type LinkId = Pick<Link, 'keyspace' | 'other'>
@@ -35,8 +36,19 @@ export async function putLink(
   return (await store.commit({ comparisons, operations }, options)).committed
 }
 
-export async function deleteLink(store: KeyValueStore, id: LinkId, options: CallOptions): Promise<void> {
-  await store.delete(linkKey(id), options)
+/** Returns whether the link existed. */
+export async function deleteLink(store: KeyValueStore, id: LinkId, options: CallOptions): Promise<boolean> {
+  return (await store.delete(linkKey(id), options)).existed
+}
+
+/** Keeps a new link from replicating the deletions of a keyspace that has no link, such as those of a `clear`. */
+export async function forgetDeletions(
+  store: KeyValueStore,
+  keyspace: string,
+  options: CallOptions,
+): Promise<void> {
+  for await (const tags of tagsOfDeletedKeys(store, keyspace, options))
+    await store.commit({ operations: tags.map(({ key }) => ({ kind: 'delete', key })) }, options)
 }
 
 export async function putLinkState(store: KeyValueStore, id: LinkId, state: LinkState): Promise<void> {

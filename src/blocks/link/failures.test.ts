@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { concatBytes, utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
@@ -7,8 +7,8 @@ import { Monitor } from '../core/monitor.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { replicateChanges } from './replicate-changes.ts'
-import { tagPrefix } from './tagged-row.ts'
+import { replicateChanges, sendChanges, tagChanges } from './replicate-changes.ts'
+import { TaggedRows, tagPrefix } from './tagged-row.ts'
 
 test('keys that cannot be replicated are reported, block no others, and are replicated once repaired', () =>
   inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
@@ -48,3 +48,52 @@ test('keys that cannot be replicated are reported, block no others, and are repl
     void replicateChanges({ runtime, from, to, signal: new AbortController().signal })
     await eventually(copied, 370)
   }))
+
+test('a deletion is tagged although the change feed no longer has it', () =>
+  inVirtualTime(async ({ start, runtime, eventually }) => {
+    const { store } = start().dure
+    const from = { keyspace: 'items', isPreferred: false, name: 'eu', store }
+    const items = new Keyspace(store, 'items')
+    await items.put('lamp', 1)
+    await new TaggedRows(from, () => 1).read(utf8('lamp'))
+    await items.delete('lamp')
+    void tagChanges({ runtime, from, to: { name: 'us' }, signal: new AbortController().signal })
+    const tagKey = concatBytes([tagPrefix('items'), utf8('lamp')])
+    await eventually(async () => text((await store.get(tagKey)).value!).includes('isDeleted'), true)
+  }))
+
+test.for([false, true])(
+  'in an outage, values expire in both clusters, and renewals survive (preferred: %s)',
+  (isPreferred) =>
+    inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
+      const { store } = start().dure
+      const sides = ['eu', 'us'].map((name, at) => ({
+        name,
+        keyspace: name,
+        store,
+        isPreferred: isPreferred && at === 0,
+      }))
+      const run = (half: typeof sendChanges): AbortController => {
+        const ending = new AbortController()
+        for (const [at, from] of sides.entries())
+          void half({ runtime, from, to: sides[1 - at]!, signal: ending.signal })
+        return ending
+      }
+      const [eu, us] = [new Keyspace(store, 'eu'), new Keyspace(store, 'us')]
+      const keysOf = async (side: typeof eu) => (await collect(side.list())).map(({ key }) => key).join()
+      run(tagChanges)
+      const connection = run(sendChanges)
+      for (const key of ['deleted', 'expired', 'renewed']) await eu.put(key, 1, { ttlMs: 10_000 })
+      await eventually(() => keysOf(us), 'deleted,expired,renewed')
+      connection.abort()
+      await sleep(1_000)
+      for (const key of ['deleted', 'renewed']) await us.put(key, 2, { ttlMs: 60_000 })
+      await sleep(1_000)
+      await eu.delete('deleted')
+      await sleep(10_000)
+      expect(await keysOf(us)).toBe('deleted,renewed')
+      run(sendChanges)
+      await sleep(2_000)
+      expect([await keysOf(eu), await keysOf(us)]).toEqual(['renewed', 'renewed'])
+    }),
+)

@@ -1,5 +1,4 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
@@ -9,10 +8,7 @@ import type { LinkedStore } from './tagged-row.ts'
  * The remote link must exist, not be paused, and have the same `generation` (pairing id) as the local link. This
  * prevents writes to a restored backup, or to an unrelated cluster at the same address.
  */
-export function fencedPeer(
-  peer: Required<Pick<KeyValueStore, 'getMany' | 'commit'>>,
-  link: Link,
-): LinkedStore {
+export function fencedPeer(peer: Required<LinkedStore>, link: Link): LinkedStore {
   const key = linkKey({ keyspace: link.keyspace, other: link.own })
   let linkVersion: Version = absent
   return {
@@ -23,6 +19,8 @@ export function fencedPeer(
       linkVersion = row!.version
       return rows
     },
+    // A range only prepares a commit, which is fenced.
+    range: (range, options) => peer.range(range, options),
     commit: (transaction, options) =>
       peer.commit(
         { ...transaction, comparisons: [...(transaction.comparisons ?? []), { key, version: linkVersion }] },

@@ -11,6 +11,8 @@ interface FollowOptions extends KeyHandlerOptions {
   readonly prefix: Uint8Array
   /** The row that stores the checkpoint, a position in the change feed. */
   readonly positionKey: Uint8Array
+  /** Yields the keys that may have been deleted, which a scan of `prefix` cannot find. */
+  readonly deletedKeys?: () => AsyncIterable<Uint8Array>
 }
 
 /**
@@ -64,6 +66,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
     if (position === undefined) {
       for await (const { key } of store.range(range, { signal }))
         await keys.start(key.subarray(prefix.length))
+      for await (const key of options.deletedKeys?.() ?? []) await keys.start(key)
       position = checkpoint(now)
     }
     task.succeeded()

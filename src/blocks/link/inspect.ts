@@ -3,6 +3,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
+import { settingsOf } from '../keyspace/create-keyspace.ts'
 import { type Link, type LinkState, linkStateKey, parseLink } from './link-rows.ts'
 
 export interface LinkSummary extends Link {
@@ -40,5 +41,10 @@ async function readLinkState(
   options: ReadOptions = {},
 ): Promise<LinkState | undefined> {
   const { value } = await store.get(linkStateKey(link), options)
-  return value && parseRow<LinkState>(linkStateKey(link), value, ({ notedMs }) => notedMs >= 0)
+  const state = value && parseRow<LinkState>(linkStateKey(link), value, ({ notedMs }) => notedMs >= 0)
+  // A keyspace can be created after its link. The link then sees no changes, which looks like having no lag.
+  const { copy = 'consensus' } = (await settingsOf(store, link.keyspace, options)) ?? {}
+  if (state === undefined || copy === 'consensus') return state
+  const problem = 'a leaderless or primary keyspace is not replicated: link an ordinary keyspace'
+  return { ...state, waitingSinceMs: state.notedMs, problem }
 }

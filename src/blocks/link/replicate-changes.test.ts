@@ -24,8 +24,7 @@ function linked(preferred?: string) {
         const found = Reflect.get(target, name) as unknown
         if (typeof found !== 'function') return found
         return (...args: unknown[]) => {
-          if (network.isPartitioned)
-            return Promise.reject(new DureError('unavailable', 'the network is partitioned'))
+          if (network.isPartitioned) throw new DureError('unavailable', 'the network is partitioned')
           return found.apply(target, args) as unknown
         }
       },

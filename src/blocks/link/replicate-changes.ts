@@ -3,6 +3,7 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
+import { tagsOfDeletedKeys } from './deleted-keys.ts'
 import { followKeys } from './follow-keys.ts'
 import type { LinkProgress } from './link-progress.ts'
 import { linkPositionKey } from './link-rows.ts'
@@ -48,6 +49,12 @@ export function tagChanges(options: TagOptions): Promise<void> {
     prefix: keyspacePrefix(from.keyspace),
     positionKey: utf8(`+linked\0${from.keyspace}\0tagged`),
     handle: (key) => local.read(key, { isReported: true }),
+    async *deletedKeys() {
+      for await (const tags of tagsOfDeletedKeys(from.store, from.keyspace, { signal: options.signal }))
+        // A deletion in a backup must not get a new timestamp. `sendChanges` finds it when the link is resumed.
+        for (const { key, version } of tags)
+          if (version >= (from.restoredVersion ?? 0)) yield key.subarray(tagPrefix(from.keyspace).length)
+    },
   })
 }
 

@@ -1,10 +1,15 @@
 import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 
-export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'commit'>
+export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit'>
+
+/** A key that disappears at most this long before its expiry time counts as expired, because clocks differ. */
+const CLOCK_SKEW_MS = 1_000
 
 /** One of the two clusters that replicate a keyspace to each other. */
 export interface LinkSide {
@@ -32,6 +37,8 @@ export interface Tag {
    * The version of the value that the tag describes. If absent, the value was written in the same commit as the tag.
    */
   readonly of?: number
+  /** The wall-clock time at which the value's TTL ends. */
+  readonly expiresAtMs?: number | undefined
 }
 
 /**
@@ -89,8 +96,10 @@ export class TaggedRows {
    */
   async replace(key: Uint8Array, row: TaggedRow, by: TaggedRow): Promise<boolean> {
     const { of: _, ...tag } = by.tag!
+    const leftMs = tag.expiresAtMs && Math.max(Math.ceil(tag.expiresAtMs - this.#nowMs()), limits.ttlMsMin)
+    const expiry = leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
     const operation: Operation = by.value.exists
-      ? { kind: 'put', key: this.#keyOf(key), value: by.value.value }
+      ? { kind: 'put', key: this.#keyOf(key), value: by.value.value, ...expiry }
       : { kind: 'delete', key: this.#keyOf(key) }
     return this.#commit(key, row, tag, [operation])
   }
@@ -109,6 +118,12 @@ export class TaggedRows {
   }
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
+    if (!row.value.exists && row.tag?.expiresAtMs && row.tag.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS) {
+      // An expiry is not a new write. It is ordered just after the expired value, and so before any renewal.
+      const { of: _, ...expired } = row.tag
+      await this.#commit(key, row, { ...expired, stampMs: expired.stampMs + 0.5, isDeleted: true }, [])
+      return
+    }
     const { isPreferred, restoredVersion = 0 } = this.#side
     // A write that was restored from a backup has an unknown age, so it gets the oldest possible timestamp and cannot
     // overwrite newer data. A restored value is recognized by its version. A deleted key has no version: its deletion
@@ -117,7 +132,10 @@ export class TaggedRows {
       ? row.value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
-    const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
+    const stampMs = Math.max(
+      isRestored ? 0 : Math.floor(this.#nowMs()),
+      Math.floor(row.tag?.stampMs ?? 0) + 1,
+    )
     // Each write in the preferred cluster raises the key's rank, and the higher rank wins a conflict. Restoring that
     // cluster from a backup rolls its ranks back, while the other cluster still has the higher ones. New writes
     // therefore continue from `restoredVersion`, which exceeds every rank used before the restore.
@@ -127,9 +145,24 @@ export class TaggedRows {
       ...(rank > 0 && { rank }),
       stampMs,
       from: this.#side.name,
-      ...(row.value.exists ? { of: row.value.version } : { isDeleted: true }),
+      ...(row.value.exists
+        ? { of: row.value.version, expiresAtMs: await this.#expiryOf(key) }
+        : { isDeleted: true }),
     }
     await this.#commit(key, row, tag, [])
+  }
+
+  async #expiryOf(key: Uint8Array): Promise<number | undefined> {
+    const from = this.#keyOf(key)
+    const options = { limit: 1, valueBytesMax: 0, withExpiry: true }
+    try {
+      for await (const { ttlMs } of this.#side.store.range({ from, to: Uint8Array.of(...from, 0) }, options))
+        return ttlMs && Math.ceil(this.#nowMs()) + ttlMs
+    } catch (error) {
+      // A cluster with members of an earlier release cannot report TTLs. Its expiries are replicated as deletions.
+      if (!hasCode(error, 'unsupported')) throw error
+    }
+    return undefined
   }
 
   async #commit(

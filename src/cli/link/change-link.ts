@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
-import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
+import { deleteLink, forgetDeletions, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
+import { readLinks } from '../../blocks/link/inspect.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -38,6 +39,10 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
       `${keyspace} of ${cluster.name} was created with dure keyspace create: ${advice}`,
     )
   }
+  for (const { store } of sides) {
+    const isLinked = (await readLinks(store, { timeoutMs })).some((link) => link.keyspace === keyspace)
+    if (!isLinked) await forgetDeletions(store, keyspace, { timeoutMs })
+  }
   await connectSides(context, clusters, sides, { ...options, conflicts })
 }
 
@@ -60,10 +65,13 @@ export async function pauseLink(context: CommandContext, pair: Pair, options: Ch
 export async function removeLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
   const { keyspace, timeoutMs } = options
   await using clusters = new LinkedClusters(context, pair, options)
+  let existed = false
   for (const [own, other] of bothWays(pair)) {
     const store = await clusters.connect(own)
-    await deleteLink(store, { keyspace, other: other.name }, { timeoutMs })
+    if (await deleteLink(store, { keyspace, other: other.name }, { timeoutMs })) existed = true
   }
+  if (!existed)
+    return say(context, `there is no such link of ${keyspace}: check --keyspace and dure link list`)
   say(context, `${context.styles.stderr('good', 'done')}  ${keyspace} is no longer replicated`)
 }
 

@@ -107,6 +107,7 @@ function overTheLine(store: KeyValueStore, isCut: () => boolean): LinkedStore {
   const cut = () => Promise.reject(new DureError('unavailable', 'the line is cut'))
   return {
     getMany: (keys) => (isCut() ? cut() : getMany(store, keys)),
+    range: (range, options) => store.range(range, options),
     commit: (transaction) => (isCut() ? cut() : store.commit(transaction)),
   }
 }

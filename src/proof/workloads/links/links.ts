@@ -91,6 +91,7 @@ class Regions {
     }
     const far: LinkedStore = {
       getMany: (keys) => overTheLine(() => getMany(store, keys)),
+      range: (range, options) => store.range(range, options),
       commit: (transaction) => overTheLine(() => store.commit(transaction)),
     }
     const { signal } = this.#ending
