@@ -236,3 +236,10 @@ test('invalid arguments are refused', () =>
         await expect(call()).rejects.toThrow('the cache key is')
     await expect(a.cache.getOrCompute('k', 1 as never)).rejects.toThrow('pass a function')
   }))
+
+test('a Buffer is rejected, instead of being returned in its JSON form', () =>
+  inVirtualTime(async (processes) => {
+    const { cache } = setUp(processes, {}).a
+    await expect(cache.getOrCompute('a', () => Buffer.from('a'))).rejects.toThrow('base64')
+    await expect(cache.set('a', { images: [Buffer.from('a')] })).rejects.toThrow('base64')
+  }))

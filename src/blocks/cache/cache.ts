@@ -1,4 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
+import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -78,7 +79,7 @@ export class Cache<Value = unknown> {
     const { store, runtime } = this.#state.context
     checkCacheKey(key)
     await this.#write('cache.set', key, options, async (call) => {
-      const bytes = await this.#codec.encode(value)
+      const bytes = await this.#encode(value)
       const sizeError = this.#store.sizeError(key, bytes)
       if (sizeError) throw sizeError
       const puts = this.#store.put(key, { writtenAtMs: runtime.clock.wallMs(), bytes })
@@ -188,9 +189,20 @@ export class Cache<Value = unknown> {
   ): Computation {
     const run = async (signal: AbortSignal): Promise<Uint8Array | undefined> => {
       const value = await compute({ signal })
-      return value === undefined ? undefined : this.#codec.encode(value)
+      return value === undefined ? undefined : this.#encode(value)
     }
     return new Computation(this.#store, { key, replaces, isRefresh, run })
+  }
+
+  async #encode(value: Value): Promise<Uint8Array> {
+    const bytes = await this.#codec.encode(value)
+    // Unlike other typed arrays, a Buffer has `toJSON`. Only a schema could convert it back.
+    if (this.#codec.schema === undefined && hasConvertedPart(value, ArrayBuffer.isView))
+      refuseArgument(
+        `cache ${this.name}: the value contains a Buffer, which JSON would change`,
+        'cache it as a base64 string',
+      )
+    return bytes
   }
 
   #parse(bytes: Uint8Array): Value | Promise<Value> {

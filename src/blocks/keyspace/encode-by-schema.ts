@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
+import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
 import { toJson } from '../../foundation/json/to-json.ts'
 import { readBySchema, reasonsOf } from './read-by-schema.ts'
 import type { SchemaResult, StandardSchema } from './standard-schema.ts'
@@ -42,9 +43,20 @@ function encodeResult<Value>(
     )
   }
   const output = toJson(result.value)
-  return isDeepStrictEqual(input, result.value)
-    ? utf8(output)
-    : chooseStored(schema, copyValue(input), output)
+  if (!isDeepStrictEqual(input, result.value)) return chooseStored(schema, copyValue(input), output)
+  if (!hasConvertedPart(result.value)) return utf8(output)
+  try {
+    const read = readBySchema(schema, JSON.parse(output))
+    return read instanceof Promise ? read.then(() => utf8(output), refuseUnreadable) : utf8(output)
+  } catch (error) {
+    return refuseUnreadable(error)
+  }
+}
+
+function refuseUnreadable(cause: unknown): never {
+  const message =
+    'cannot store a value that its schema could not read back: make the schema accept its own output as JSON'
+  throw new DureError('invalid', message, { cause })
 }
 
 /**
@@ -78,10 +90,7 @@ async function chooseStored<Value>(
   }
   // No form of the value reads back as the schema's output, for example because the schema depends on the time. Store
   // the output, provided that it is readable.
-  if (unreadable === undefined) return utf8(output)
-  const message =
-    'cannot store a value that its schema could not read back: make the schema accept its own output'
-  throw new DureError('invalid', message, { cause: unreadable })
+  return unreadable === undefined ? utf8(output) : refuseUnreadable(unreadable)
 }
 
 /**

@@ -1,8 +1,10 @@
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import * as z from 'zod'
 import { text } from '../../foundation/bytes.ts'
 import { findJsonLoss } from '../../foundation/json/json-loss.ts'
+import { readBySchema } from './read-by-schema.ts'
 import { jsonCodec } from './value-codec.ts'
 
 class Account {
@@ -76,4 +78,20 @@ test('a value at the depth limit is checked to its end', async () => {
   let deep: unknown = Number.NaN
   for (let i = 0; i < 1_000; i++) deep = { deep }
   await expect(encode(deep)).rejects.toThrow('is NaN')
+})
+
+test.for([Buffer.from('a'), new URL('a:b')])(
+  '%o is rejected if the schema could not read it back',
+  async (part) => {
+    const schema = z.object({ part: z.union([z.instanceof(Buffer), z.instanceof(URL)]) })
+    for (const each of [schema, schema.refine(async () => true)])
+      await expect(jsonCodec(each).encode({ part })).rejects.toThrow('could not read back')
+  },
+)
+
+test('a Date inside a union is read back', async () => {
+  const state = z.union([z.object({ paidAt: z.array(z.date()) }), z.object({ due: z.number() })])
+  const schema = z.object({ at: z.date(), label: z.string(), state })
+  const value = { at: new Date(1), label: new Date(2).toJSON(), state: { paidAt: [new Date(3)] } }
+  expect(await readBySchema(schema, JSON.parse(text(await jsonCodec(schema).encode(value))))).toEqual(value)
 })

@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import { copyValue } from '../../foundation/json/copy-value.ts'
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.ts'
 
 /**
@@ -12,9 +13,12 @@ export function readBySchema<Value>(schema: StandardSchema<Value>, stored: unkno
   return after(validate(stored), (result) => {
     if (result.issues === undefined) return result.value
     const revived = withDates(stored, result.issues)
-    if (revived === undefined) return refuse(result.issues)
-    return after(validate(revived.value), (again) =>
-      again.issues === undefined ? again.value : refuse(again.issues),
+    if (revived !== undefined) return readBySchema(schema, revived.value)
+    // A union reports its own path, and not the paths of the dates inside it.
+    const nested = withDates(copyValue(stored), result.issues, withNestedDates)
+    if (nested === undefined) return refuse(result.issues)
+    return after(validate(nested.value), (again) =>
+      again.issues === undefined ? again.value : refuse(result.issues),
     )
   })
 }
@@ -37,7 +41,11 @@ function refuse(issues: readonly SchemaIssue[]): never {
  * Converts date strings back into `Date` objects at the paths that failed validation, because JSON stores dates as
  * strings. Returns undefined if there was nothing to convert.
  */
-function withDates(stored: unknown, issues: readonly SchemaIssue[]): { readonly value: unknown } | undefined {
+function withDates(
+  stored: unknown,
+  issues: readonly Pick<SchemaIssue, 'path'>[],
+  revive: (part: unknown) => unknown = dateOf,
+): { readonly value: unknown } | undefined {
   const root = { value: stored }
   let isChanged = false
   for (const { path = [] } of issues) {
@@ -47,12 +55,19 @@ function withDates(stored: unknown, issues: readonly SchemaIssue[]): { readonly 
     for (const name of names) holder = (holder as Record<PropertyKey, unknown> | undefined)?.[name]
     if (typeof holder !== 'object' || holder === null) continue
     const fields = holder as Record<PropertyKey, unknown>
-    const date = dateOf(fields[last])
-    if (date === undefined) continue
-    fields[last] = date
+    const revived = revive(fields[last])
+    if (revived === undefined) continue
+    fields[last] = revived
     isChanged = true
   }
   return isChanged ? root : undefined
+}
+
+/** Converts all date strings in a part of a value, in place. Returns undefined if it has none. */
+function withNestedDates(part: unknown): unknown {
+  if (typeof part !== 'object' || part === null) return dateOf(part)
+  const fields = Object.keys(part).map((name) => ({ path: [name] }))
+  return withDates(part, fields, withNestedDates)?.value
 }
 
 const nameOf = (part: unknown): PropertyKey =>
