@@ -223,3 +223,14 @@ test("a cluster's node uploads like a remote client, and does not rely on its wa
     expect(dure.store.guarantees.engine).toBe('embedded')
     expect((await rowsOf(dure, blobs, 'chunk/')).length).toBe(17)
   }))
+
+test('a source that has been read is rejected, and the blob remains', async () => {
+  await using dure = await testDure()
+  const blobs = dure.blobs('files')
+  for (const source of [Readable.from([first]), Readable.toWeb(Readable.from([first])), [first].values()]) {
+    await blobs.put('a', source)
+    await expect(blobs.put('a', source)).rejects.toThrow('already been read')
+    await expectContent(blobs, 'a', first)
+  }
+  expect((await blobs.put('empty', Readable.from([]))).sizeBytes).toBe(0)
+})

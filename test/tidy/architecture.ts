@@ -212,6 +212,8 @@ export const pureUses: Readonly<Record<string, string>> = {
   'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
   'src/blocks/service/derived-keys.ts': 'node:crypto',
+  // It only asks whether the caller's stream has been read.
+  'src/blocks/blob/chunker.ts': 'node:stream',
   // It only follows promises, as `node:async_hooks` does.
   'src/blocks/saga/execution/late-awaits.ts': 'node:v8',
 }

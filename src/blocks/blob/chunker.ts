@@ -1,7 +1,10 @@
+import { Readable } from 'node:stream'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { HEADER_BYTES } from './blob-rows.ts'
 import type { BlobSource } from './blob-types.ts'
+
+const usedIterators = new WeakSet<object>()
 
 /** Copies a source into rows with room for a header. Every row but the last has `chunkBytes` bytes of content. */
 export class Chunker {
@@ -49,9 +52,13 @@ export class Chunker {
   }
 
   async *#split(pieces: Iterable<unknown> | AsyncIterable<unknown>): AsyncGenerator<Uint8Array, Uint8Array> {
+    // A used stream or generator ends without an error, so a retry with it would replace the blob with an empty one.
+    let isExhausted = usedIterators.has(pieces) || Readable.isDisturbed(pieces as Readable)
+    if ('next' in pieces) usedIterators.add(pieces)
     let row: Uint8Array = new Uint8Array(HEADER_BYTES + this.chunkBytes)
     let filled = HEADER_BYTES
     for await (const piece of pieces) {
+      isExhausted = false
       if (this.#isClosed) break
       if (!(piece instanceof Uint8Array))
         refuseArgument(
@@ -69,6 +76,8 @@ export class Chunker {
         filled = HEADER_BYTES
       }
     }
+    if (isExhausted)
+      refuseArgument('the source has already been read', 'create a new stream or iterator for each put')
     return row.slice(0, filled)
   }
 }
