@@ -145,7 +145,7 @@ export class BlobRows {
     return { key, version, isHeld: hold !== undefined && !this.isOverdue(hold) }
   }
 
-  /** The TTLs of a directory stop while it is closed, so there the wall clock of its only process also counts. */
+  /** The TTLs of a directory stop while its only process is suspended, so there the wall clock also counts. */
   isOverdue({ expiresAtMs = Number.POSITIVE_INFINITY }: Expiring): boolean {
     const { store, runtime } = this.context
     return kindOf(store) === 'directory' && expiresAtMs < runtime.clock.wallMs()

@@ -78,6 +78,7 @@ export function createGroup(
     id: found.id,
     electionTimeoutMs: config.electionTimeoutMs,
     lingerMs: config.lingerMs,
+    storedClocks: options.storedClocks,
     table: found.table,
     raft: new Raft(config, found.state),
     protocolVersion,

@@ -2,6 +2,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Command } from '../../wire/command/command.ts'
 import type { MemoryBudget } from '../options/memory-budget.ts'
+import type { StoredClocks } from '../options/node-options.ts'
 import type { RebuildThrottle } from '../options/rebuild-throttle.ts'
 import type { OpenRequest } from '../routing/open-requests.ts'
 import type { GroupObserver } from './group-observer.ts'
@@ -20,6 +21,7 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly electionTimeoutMs: number
   /** The longest time that a command waits for others to be batched with it; see `Linger`. */
   readonly lingerMs: number
+  readonly storedClocks?: StoredClocks | undefined
   /** Called when the members, their records or the leader change. */
   readonly membersChanged: () => void
   /** Asks whether a node may be removed from the cluster. A refusal says what blocks the removal. */

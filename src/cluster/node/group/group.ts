@@ -217,6 +217,7 @@ export class Group {
       const token = ++this.#lastToken
       const commands = detachCommands(this.#proposals.takePending(token), this.#slab)
       const logTimeMs = this.#time.nowMs()
+      if (this.raft.role === 'leader') this.#dependencies.storedClocks?.record(this.id, logTimeMs)
       for (const command of commands) stampLogTime(command, logTimeMs)
       if (commands.length > 0) this.#time.isServed()
       const nowMs = this.#nowMs()
@@ -313,7 +314,7 @@ export class Group {
         this.#dependencies.membersChanged()
         if (effect.leader !== undefined) this.#memberRequests.heardOfLeader(effect.leader, effect.term)
         if (effect.role === 'leader') {
-          this.#time.start()
+          this.#time.start(this.#dependencies.storedClocks?.resume(this.id, this.stateMachine.logTimeMs))
           return this.#housekeeping.start()
         }
         this.#time.stop()

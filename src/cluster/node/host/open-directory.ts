@@ -1,5 +1,6 @@
 import { nodeId } from '../../../foundation/ids.ts'
 import type { Logger } from '../../../foundation/logger.ts'
+import { ClockFile } from '../../../runtime/node/clock-file.ts'
 import { createNodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -20,6 +21,9 @@ import { type EmbeddedNode, openNode } from './node.ts'
 const SELF = nodeId(1)
 /** The election timeout is very short, because a single node has no other voters to wait for. */
 const ELECTION_TIMEOUT_MS = 10
+/** Opening stops waiting for expiries after this many polls without progress, so that a full disk can still be read. */
+const IDLE_POLLS_MAX = 400
+const POLL_MS = 5
 
 /**
  * A single-process store in a directory: a one-node cluster that listens on no port.
@@ -31,7 +35,7 @@ export async function openDirectory(
   directory: string,
   logger: Logger = nodeTime.logger,
 ): Promise<DirectoryStore> {
-  const shared = await shareDirectory(directory)
+  const shared = await shareDirectory(directory, undefined, logger)
   // Earlier releases let `dure up` start a cluster in a directory that already held a single-process store. If the
   // directory has both, warn, and use the single-process data.
   if (await shared.holdsCluster()) {
@@ -60,13 +64,19 @@ export interface SharedDirectory {
 export async function shareDirectory(
   directory: string,
   around: (runtime: Runtime) => Runtime = (runtime) => runtime,
+  logger: Logger = nodeTime.logger,
 ): Promise<SharedDirectory> {
   const runtime = await createNodeRuntime({
     directory,
     network: { framing: tcpFraming, clusterId: EMBEDDED, nodeId: SELF },
   })
   try {
-    const node = await openOnlyNode(around(runtime), directory, await clusterIdOf(runtime))
+    const clocks = new ClockFile(directory, runtime.clock, (err) => {
+      const message = `${directory}: cannot use the file "clock", so TTLs may end at the wrong time after a restart: ${err}`
+      logger.warn({ event: 'clock-file-failed', where: directory, err }, message)
+    })
+    const node = await openOnlyNode(around(runtime), directory, await clusterIdOf(runtime), clocks)
+    await awaitExpiries(runtime, node, clocks)
     return {
       open: (onClose) =>
         Object.assign(
@@ -105,7 +115,31 @@ function clusterIdOf(runtime: Runtime): Promise<string> {
   )
 }
 
-function openOnlyNode(runtime: Runtime, directory: string, clusterId: string): Promise<EmbeddedNode> {
+/** Waits until the keys that expired while the directory was closed are removed, so that no read finds them. */
+async function awaitExpiries(runtime: Runtime, node: EmbeddedNode, clocks: ClockFile): Promise<void> {
+  const startMs = runtime.clock.monotonicMs()
+  let progress = ''
+  for (let idlePolls = 0; idlePolls < IDLE_POLLS_MAX; idlePolls++) {
+    const waitedMs = runtime.clock.monotonicMs() - startMs
+    const behind = [...node.groups, ...node.primaries.groups.all].filter(
+      ({ id, raft, stateMachine }) =>
+        raft.appliedIndex < raft.lastIndex ||
+        (stateMachine.nextDueMs ?? Number.POSITIVE_INFINITY) <= clocks.read(id) - waitedMs,
+    )
+    if (behind.length === 0) return
+    const applied = behind.map(({ raft }) => raft.appliedIndex).join()
+    if (applied !== progress) idlePolls = 0
+    progress = applied
+    await new Promise<void>((resolve) => runtime.timer(POLL_MS, resolve))
+  }
+}
+
+function openOnlyNode(
+  runtime: Runtime,
+  directory: string,
+  clusterId: string,
+  storedClocks: ClockFile,
+): Promise<EmbeddedNode> {
   return new Promise((resolve, reject) => {
     openNode(
       runtime,
@@ -116,6 +150,7 @@ function openOnlyNode(runtime: Runtime, directory: string, clusterId: string): P
         // Always allow initializing an empty directory. In a cluster that is unsafe, because the node may have
         // forgotten its vote, but a single node has no peers to mislead.
         initialize: true,
+        storedClocks,
         openTables: (done) =>
           openLmdbTables(
             { directory: `${directory}/tables`, abort: (reason) => runtime.abort(reason) },

@@ -38,6 +38,14 @@ export interface NodeOptions {
   readonly healing?: Partial<HealingOptions> | undefined
   /** Identifies clients with restricted permissions. Omit it if all clients have full access. */
   readonly callers?: CallerSource
+  /** Lets log time pass while the node is stopped. Only for a directory, which has a single wall clock. */
+  readonly storedClocks?: StoredClocks
+}
+
+/** The log time of each group, kept across restarts. */
+export interface StoredClocks {
+  resume(group: number, appliedMs: number): number
+  record(group: number, logTimeMs: number): void
 }
 
 /** Identifies the clients that connect to this node. */

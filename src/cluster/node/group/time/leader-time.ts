@@ -68,11 +68,11 @@ export class LeaderTime {
     if (this.#isLeading) this.#clock.read(monotonicMs, this.#stateMachine.logTimeMs)
   }
 
-  /** Called when this node becomes the leader. */
-  start(): void {
+  /** Called when this node becomes the leader. Log time continues from `resumedMs` if that is ahead of the log. */
+  start(resumedMs = 0): void {
     this.stop()
     this.#isLeading = true
-    this.#clock.start(this.#runtime.clock.monotonicMs(), this.#stateMachine.logTimeMs)
+    this.#clock.start(this.#runtime.clock.monotonicMs(), Math.max(resumedMs, this.#stateMachine.logTimeMs))
     this.#check()
   }
 

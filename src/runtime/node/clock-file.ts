@@ -1,0 +1,53 @@
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import type { Clock } from '../clock.ts'
+
+/** The file is rewritten when a clock has moved this far against the wall clock, as after a process pause. */
+const DRIFT_MS_MAX = 50
+
+/**
+ * Lets numbered clocks continue while no process runs. The file `clock` in a directory holds the wall-clock time at
+ * which each of them was zero. If the file is lost, they continue where they stopped.
+ */
+export class ClockFile {
+  readonly #path: string
+  readonly #clock: Clock
+  readonly #onError: (error: unknown) => void
+  readonly #originsMs = new Map<number, number>()
+
+  constructor(directory: string, clock: Clock, onError: (error: unknown) => void) {
+    this.#path = resolve(directory, 'clock')
+    this.#clock = clock
+    this.#onError = onError
+    try {
+      this.#originsMs = new Map(JSON.parse(readFileSync(this.#path, 'utf8')))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') onError(error)
+    }
+  }
+
+  /** The current time of a clock, or 0 if it was never recorded. */
+  read(id: number): number {
+    const wallMs = this.#clock.wallMs()
+    return wallMs - (this.#originsMs.get(id) ?? wallMs)
+  }
+
+  /** Like `read`, but starts a clock that was never recorded at `initialMs`. */
+  resume(id: number, initialMs: number): number {
+    if (!this.#originsMs.has(id)) this.record(id, initialMs)
+    return this.read(id)
+  }
+
+  /** Writes synchronously, so that nothing is stored with a time that the next process would misread. */
+  record(id: number, timeMs: number): void {
+    const originMs = Math.ceil(this.#clock.wallMs() - timeMs)
+    if (Math.abs(originMs - (this.#originsMs.get(id) ?? Number.POSITIVE_INFINITY)) <= DRIFT_MS_MAX) return
+    this.#originsMs.set(id, originMs)
+    try {
+      writeFileSync(`${this.#path}.new`, JSON.stringify([...this.#originsMs]), { flush: true })
+      renameSync(`${this.#path}.new`, this.#path)
+    } catch (error) {
+      this.#onError(error)
+    }
+  }
+}
