@@ -50,8 +50,8 @@ export function tagChanges(options: TagOptions): Promise<void> {
     positionKey: utf8(`+linked\0${from.keyspace}\0tagged`),
     handle: (key) => local.read(key, { isReported: true }),
     async *deletedKeys() {
+      // A deletion in a backup must not get a new timestamp. `sendChanges` finds it when the link is resumed.
       for await (const tags of tagsOfDeletedKeys(from.store, from.keyspace, { signal: options.signal }))
-        // A deletion in a backup must not get a new timestamp. `sendChanges` finds it when the link is resumed.
         for (const { key, version } of tags)
           if (version >= (from.restoredVersion ?? 0)) yield key.subarray(tagPrefix(from.keyspace).length)
     },
