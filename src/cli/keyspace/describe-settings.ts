@@ -44,6 +44,8 @@ export const weakenedFields = (weakened: WeakenedKeyspace | undefined) =>
 
 function primaryGuarantee({ copies, acknowledge }: PrimarySettings): string {
   if (copies === 1) return 'stored on one node, and available while that node is up'
+  if (acknowledge === 1 && copies === 2)
+    return 'writes wait for one node; no failover, which needs three replicas'
   if (acknowledge === 1) return 'writes wait for one node; the latest ones can be lost if it fails'
   if (acknowledge === 'all') return 'reads are never stale; available while two replicas are in sync'
   const spare = Math.min(acknowledge - 1, copies - acknowledge)

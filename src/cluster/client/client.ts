@@ -32,6 +32,7 @@ import type {
   WriteRequirements,
 } from '../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
+import type { NodeStatus } from '../wire/node-status.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, Call, type CallDependencies, type Done, unexpected } from './call.ts'
 import { claimWrite } from './claim-call.ts'
@@ -245,21 +246,21 @@ export class Client {
     )
   }
 
-  /** The number of replicas of a keyspace, from the status of one node. */
+  /** An upper bound on the number of replicas of a keyspace, from the status of one node. */
   replicas(keyspace: string, timeoutMs: number, done: Done<number>): void {
     const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () => ({ kind: 'status' }),
       (response) => {
         if (response.status !== 'json') return call.fail(unexpected(response))
-        const { members, keyspaces } = JSON.parse(response.json) as {
-          readonly members: readonly { readonly role: string }[]
-          readonly keyspaces?: readonly { readonly name: string; readonly replicas: number }[]
-        }
+        const { members, keyspaces, unreachable } = JSON.parse(response.json) as NodeStatus
+        const live = keyspaces?.find(({ name }) => name === keyspace)?.replicas
+        // A member that is down keeps its replicas, and the quorums still count them.
+        const absent = members.filter(({ node_id, down }) => down || unreachable.includes(node_id)).length
         // Fall back to the number of voters, because an older node lists no keyspaces and a lagging node may
         // not know this keyspace yet.
         const voters = members.filter(({ role }) => role === 'voter').length
-        call.succeed(keyspaces?.find(({ name }) => name === keyspace)?.replicas ?? voters)
+        call.succeed(live === undefined ? voters : Math.min(live + absent, members.length))
       },
     )
   }

@@ -97,7 +97,7 @@ export interface KeyValueStore extends AsyncDisposable {
   update?(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written>
 
   /**
-   * For a leaderless or primary-replica keyspace, returns the highest number of replicas that any key currently has, as
+   * For a leaderless or primary-replica keyspace, returns an upper bound on the number of its replicas, live or down, as
    * seen by one node. In a small cluster this is less than the keyspace's `copies`. Only Dure clusters implement this
    * method.
    */

@@ -67,7 +67,7 @@ export class Coordinator {
     const { after = 0, read = 0 } = requirements ?? {}
     const { clock } = this.#dependencies
     const respond = (end: RoundEnd, what: string): void => {
-      if (end.type === 'failed') return this.#finish(open, tooFew(end, what))
+      if (end.type === 'failed') return this.#finish(open, this.#tooFew(end, what))
       if (end.copy?.expiresAtMs === undefined) return this.#finish(open, found(key, settings, end.copy))
       clock.whenCompared(() => this.#finish(open, found(key, settings, valueAt(end.copy, clock.wallMs))))
     }
@@ -140,7 +140,7 @@ export class Coordinator {
       // checking that some replica really has a write with that timestamp.
       if (!clock.isPlausible(after)) {
         return this.#readAfter(key, settings, after, (end) => {
-          if (end.type === 'failed') this.#finish(asked.open, tooFew(end, 'write in this session'))
+          if (end.type === 'failed') this.#finish(asked.open, this.#tooFew(end, 'write in this session'))
           else put(exists(end.copy), end.copy?.stamp ?? 0)
         })
       }
@@ -261,7 +261,7 @@ export class Coordinator {
   }
 
   #written(end: RoundEnd, existed: boolean, open: OpenRequest): void {
-    if (end.type === 'failed') return this.#finish(open, tooFew(end, 'write'))
+    if (end.type === 'failed') return this.#finish(open, this.#tooFew(end, 'write'))
     const version = versionFromNumber(end.copy!.stamp)
     this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: [existed] } })
   }
@@ -277,6 +277,18 @@ export class Coordinator {
     this.#finish(open, { status: 'json', json: JSON.stringify(this.#dependencies.clock.wallMs) })
   }
 
+  #tooFew({ silent, isUnknown }: Extract<RoundEnd, { type: 'failed' }>, what: string): Response {
+    const nodes = `${silent.length === 1 ? 'node' : 'nodes'} ${silent.toSorted((a, b) => a - b).join(', ')}`
+    const advice = this.#dependencies.preferenceLists.target.dead.some((node) => silent.includes(node))
+      ? '; this call still depends on a dead node: start it, or remove it with dure member remove'
+      : ''
+    return errorResponse(
+      'unavailable',
+      `too few replicas of the key respond for a ${what}: ${nodes} ${silent.length === 1 ? 'is' : 'are'} unreachable from here${advice}`,
+      { retryable: true, retryAfterMs: 100, outcome: isUnknown ? 'unknown' : 'failed' },
+    )
+  }
+
   #finish(open: OpenRequest, response: Response): void {
     this.#dependencies.open.finish(open, response)
     this.#dependencies.wake()
@@ -289,13 +301,4 @@ function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: ReplicaVa
   if (conflicts !== 'siblings') return { status: 'value', value: shown[0], version }
   const rows = shown.map((value) => ({ key, value, version }))
   return { status: 'rows', rows, next: dotsOf(copy?.value), snapshot: 0 }
-}
-
-function tooFew({ silent, isUnknown }: Extract<RoundEnd, { type: 'failed' }>, what: string): Response {
-  const nodes = `${silent.length === 1 ? 'node' : 'nodes'} ${silent.toSorted((a, b) => a - b).join(', ')}`
-  return errorResponse(
-    'unavailable',
-    `too few replicas of the key respond for a ${what}: ${nodes} ${silent.length === 1 ? 'is' : 'are'} unreachable from here`,
-    { retryable: true, retryAfterMs: 100, outcome: isUnknown ? 'unknown' : 'failed' },
-  )
 }
