@@ -149,6 +149,8 @@ describe('what the node says of itself', () => {
       status: 503,
       json: { ready: false, reason: expect.stringContaining('no leader') },
     })
+    current = { ...status, disk_hung: true }
+    expect((await get('/readyz')).json.reason).toContain('the disk hangs')
     current = { ...status, commit_index: 100_000 }
     expect((await get('/readyz')).json.reason).toBe('99990 committed entries wait to be applied')
     expect((await get('/healthz')).status).toBe(200)

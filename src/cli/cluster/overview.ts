@@ -4,7 +4,7 @@ import type { ProcessInfo, ProcessState } from '../../cluster/supervisor/control
 import { authoritativeStatus, type NodeStatus } from '../../cluster/wire/node-status.ts'
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { formatCount, namedList } from '../../foundation/text/counted.ts'
+import { counted, formatCount, namedList } from '../../foundation/text/counted.ts'
 import { formatBytes } from '../../terminal/format.ts'
 import type { Cell, Column } from '../../terminal/table.ts'
 import { NodeHttp } from '../node-http.ts'
@@ -118,6 +118,10 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
     const text = `node ${node} has been much slower than its peers, and declines to lead: check its disk, CPU and network`
     notices.push({ text, tone: 'warn' })
   }
+  for (const { node } of nodes.filter(({ status }) => status?.disk_hung)) {
+    const text = `the disk of node ${node} hangs, so the node counts as down: repair the disk, or replace the node`
+    notices.push({ text, tone: 'bad' })
+  }
   if (nodes.some(({ status }) => status?.copies_differ)) {
     const text = 'replicas have diverged: compare a backup of each member before you remove one'
     notices.push({ text, tone: 'bad' })
@@ -146,7 +150,7 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
   const total = Math.max(0, ...reported.map((node) => node.total))
   if (total === 0) return []
   const shares = reported.map(({ node, led }) => `node ${node} leads ${led.length}`).join(', ')
-  const notices: Cell[] = [{ text: `${formatCount(total)} partitions: ${shares}` }]
+  const notices: Cell[] = [{ text: `${counted(total, 'partition')}: ${shares}` }]
   // The warning of an unavailable keyspace already names its partitions.
   if (clusterStatus(nodes)?.keyspaces?.some(({ kind, state }) => kind === 'split' && state === 'unavailable'))
     return notices

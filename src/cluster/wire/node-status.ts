@@ -24,6 +24,8 @@ export interface NodeStatus {
   readonly unreachable: readonly number[]
   /** Members that decline to lead because they are much slower than their peers; absent if there are none. */
   readonly slow?: readonly number[]
+  /** Present while a write to this node's log has been pending for five seconds. */
+  readonly disk_hung?: true
   readonly members: readonly MemberStatus[]
   readonly version: string
   /** The last log index at which this node's rows were verified to match the others'; 0 if none yet. */

@@ -131,6 +131,8 @@ export class Election {
     this.restartTimeout()
     if (this.#mayCampaign()) this.#campaignBefore()
     else if (this.#core.role !== 'follower') this.#outcome.becomeFollower(this.#core.term, undefined)
+    // A follower that cannot campaign, such as a learner, must also stop claiming that it is in contact with a leader.
+    else this.#core.leader = undefined
   }
 
   /**

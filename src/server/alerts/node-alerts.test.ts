@@ -45,6 +45,15 @@ test('a lost majority and diverged replicas are reported once, and so is their e
     ])
   }))
 
+test('a hung disk is not reported as a lost majority', () =>
+  inVirtualTime(async ({ start }) => {
+    const toldIn = nodeOn(start().dure)
+    expect(await toldIn(60, { state: 'follower', leader_id: null, disk_hung: true })).toEqual([
+      'the disk hangs',
+    ])
+    expect(await toldIn(10)).toEqual(['the disk works again'])
+  }))
+
 test('the leader reports each change in the state of a keyspace once', () =>
   inVirtualTime(async ({ start }) => {
     const toldIn = nodeOn(start().dure)

@@ -25,6 +25,7 @@ export type WatchedStatus = Pick<
   | 'applied_index'
   | 'unreachable'
   | 'copies_differ'
+  | 'disk_hung'
   | 'partitions'
   | 'members'
   | 'keyspaces'
@@ -125,14 +126,17 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
   const found = new Map<string, Condition>()
   // `ended` identifies a condition, because `begun` may contain counts that change while it lasts.
   const add = (begun: string, ended: string, afterMs: number) => found.set(ended, { begun, ended, afterMs })
-  if (status.leader_id === null) {
+  // A node whose disk hangs hears no leader, which says nothing about the majority.
+  if (status.disk_hung)
+    add('the disk hangs: repair it, or replace this node', 'the disk works again', DURATION_MS_MIN)
+  else if (status.leader_id === null) {
     add(
       'no leader is known: a majority of the nodes is down or unreachable',
       'there is a leader again',
       DURATION_MS_MIN,
     )
   }
-  if (status.partitions?.without_leader.length) {
+  if (!status.disk_hung && status.partitions?.without_leader.length) {
     add('partitions have lost their majority', 'all partitions have a leader again', DURATION_MS_MIN)
   }
   if (status.copies_differ) {

@@ -64,6 +64,11 @@ interface DispatcherDependencies extends RoutingDependencies {
   readonly health: HealthMonitor
   readonly backups: ClusterBackups
   readonly slowMembers: SlowMembers
+  /**
+   * A node whose disk hangs ignores Raft messages and heartbeats. If it responded, its peers would count it as a live
+   * replica and keep waiting for its writes.
+   */
+  readonly isDiskHung: () => boolean
   readonly statusOf: (group: GroupId) => NodeStatus
   readonly observer: Pick<NodeObserver, 'answered'>
 }
@@ -181,6 +186,7 @@ export class Dispatcher {
         // Drop a Raft message unless it comes from a cluster member and carries that member's own ID. Without this
         // check, a client could pass off its endpoint number as a node ID.
         if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
+        if (dependencies.isDiskHung()) return
         if (dependencies.partitions.receive(envelope.group, envelope.message)) return
         return dependencies.primaries.replica(envelope.group)?.receive(envelope.message)
       case 'request': {
@@ -198,6 +204,7 @@ export class Dispatcher {
         return this.#updateWatchWindow(from, envelope)
       case 'coalesced-heartbeat':
       case 'coalesced-heartbeat-response':
+        if (dependencies.isDiskHung()) return
         return dependencies.heartbeats.receive(from, envelope)
       case 'changes':
         // Ignore a batch of watch changes, which is meant for clients and never for a node.

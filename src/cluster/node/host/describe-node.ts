@@ -19,6 +19,7 @@ interface Described {
   readonly log: Log
   readonly addresses: AddressBook
   readonly slow: readonly NodeId[]
+  readonly isDiskHung: boolean
   readonly partitions: PartitionsStatus | undefined
   readonly memberHealth: MemberHealth
   readonly health: Pick<NodeStatus, 'system_group' | 'keyspaces'> | undefined
@@ -32,6 +33,7 @@ export function describeNode({
   log,
   addresses,
   slow,
+  isDiskHung,
   partitions,
   memberHealth,
   health,
@@ -72,6 +74,7 @@ export function describeNode({
     })),
     version: DURE_VERSION,
     ...(slow.length > 0 && { slow }),
+    ...(isDiskHung && { disk_hung: true }),
     compared_index: comparison.comparedIndex,
     copies_differ: comparison.isUndecided,
     protocol_version: stateMachine.protocolVersion,

@@ -1,6 +1,7 @@
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, groupId, type LogIndex, type NodeId } from '../../../foundation/ids.ts'
+import { raftDefaults } from '../../../protocols/raft/config.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
@@ -268,6 +269,7 @@ export class EmbeddedNode {
       slowMembers: this.#slowMembers,
       options,
       addressOf: (node) => this.#addresses.addressOf(node),
+      isDiskHung: () => this.#isDiskHung,
       statusOf: (id) => this.#statusOf(id),
       observer,
     })
@@ -414,6 +416,12 @@ export class EmbeddedNode {
     return this.#groups.get(groupId(0))!
   }
 
+  get #isDiskHung(): boolean {
+    const sinceMs = this.#log.waitingSinceMs
+    const limitMs = this.#options.raft?.durableProgressTimeoutMs ?? raftDefaults.durableProgressTimeoutMs
+    return sinceMs !== undefined && this.#runtime.clock.monotonicMs() - sinceMs >= limitMs
+  }
+
   #host(found: RecoveredState, ownedRange?: OwnedKeyRange): Group {
     const group = createGroup(found, this.#options, this.#groupDependencies(found.id), ownedRange)
     this.#groups.add(group)
@@ -452,6 +460,7 @@ export class EmbeddedNode {
       group: group ?? this.#system,
       groups: this.#groups.all.length,
       slow: this.#slowMembers.all,
+      isDiskHung: this.#isDiskHung,
       runtime: this.#runtime,
       log: this.#log,
       addresses: this.#addresses,

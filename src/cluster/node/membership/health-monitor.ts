@@ -7,6 +7,7 @@ import {
 } from '../../../protocols/placement/member-health.ts'
 import { isJoint, membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import type { FollowerProgress } from '../../../protocols/raft/raft.ts'
+import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
@@ -25,7 +26,7 @@ import { nextVoterSwap } from './next-voter-swap.ts'
 const POLL_INTERVAL_MS = 250
 /** The interval while this node's zone is not recorded. A new cluster waits for the zones, and their commits conflict. */
 const ANNOUNCE_INTERVAL_MS = 50
-/** A member counts as responding for this long after its last message. */
+/** A member counts as responding for this long after its last message, unless its connection closes. */
 const HEARD_MS_MAX = 1_000
 const REQUEST_MS_MAX = 2_000
 
@@ -115,8 +116,10 @@ export class HealthMonitor {
     const { runtime, system } = this.#dependencies
     const sinceMs = runtime.clock.monotonicMs() - HEARD_MS_MAX
     return system.raft.progress.filter(
-      ({ lastHeardMs, matchIndex, state }) =>
-        lastHeardMs > sinceMs && (matchIndex > 0 || state === 'snapshot'),
+      ({ id, lastHeardMs, matchIndex, state }) =>
+        runtime.network.isReachable(endpoint(id)) &&
+        lastHeardMs > sinceMs &&
+        (matchIndex > 0 || state === 'snapshot'),
     )
   }
 

@@ -261,11 +261,33 @@ scenario(
 scenario('a node in a fast crash loop is declared dead', { nodes: 3 }, (cluster) => {
   for (let crashes = 0; crashes < 20; crashes++) {
     cluster.crash(three)
-    cluster.run(2_000)
+    cluster.run(800)
     cluster.restart(three)
     cluster.run(300)
   }
   expect(cluster.catalog.memberHealth.dead).toEqual([three])
+})
+
+scenario('a keyspace keeps its quorum sizes while a node is down', { nodes: 3 }, async (cluster) => {
+  const settings = { copy: 'primary', copies: 3, acknowledge: 2 } as const
+  await cluster.create({ orders: settings })
+  cluster.crash(three)
+  cluster.run(4_000)
+  await byClient(cluster, async (store, runtime) => {
+    expect(await createKeyspace({ store, runtime }, 'orders', settings)).toBeUndefined()
+  })
+})
+
+scenario('a learner that hears no leader forgets it, and finds the next one', { nodes: 3 }, (cluster) => {
+  const learner = cluster.addLearner()
+  const knowsLeader = () => cluster.raft(learner).leader !== undefined
+  cluster.run(1_000)
+  expect(knowsLeader()).toBe(true)
+  for (const node of [one, two, three]) cluster.crash(node)
+  cluster.run(1_000)
+  expect(knowsLeader()).toBe(false)
+  for (const node of [one, two]) cluster.restart(node)
+  cluster.eventually('the learner follows again', knowsLeader)
 })
 
 scenario('maintenance mode suspends healing, also after a restart', { nodes: 4 }, async (cluster) => {

@@ -107,7 +107,13 @@ export const documentRoute = routeWith<Pick<NodeDependencies, 'document'>>()({
   handle: ({ c }, { document }) => c.body(document(), 200, { 'content-type': 'application/json' }),
 })
 
-function notReadyBecause({ leader_id, applied_index, commit_index }: NodeStatus): string | undefined {
+function notReadyBecause({
+  leader_id,
+  applied_index,
+  commit_index,
+  disk_hung,
+}: NodeStatus): string | undefined {
+  if (disk_hung) return 'the disk hangs: repair it, or replace this node'
   if (leader_id === null) return 'no leader is known: a majority of the members must reach each other'
   if (applied_index === 0) return 'nothing was applied yet'
   const behind = commit_index - applied_index

@@ -55,6 +55,9 @@ export const nodeStatus = z.object({
     description:
       'Members that decline to lead because they are much slower than their peers. Absent if there are none.',
   }),
+  disk_hung: z.literal(true).optional().meta({
+    description: 'Present while a write to the log of this node has been pending for five seconds.',
+  }),
   members: z.array(member),
   version: z.string(),
   compared_index: count.meta({
