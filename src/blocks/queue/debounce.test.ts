@@ -111,3 +111,32 @@ test('a job that is claimed but may still be postponed is counted as it is liste
     expect(await queue.count()).toMatchObject({ waiting: 1, running: 0 })
     kill()
   }))
+
+test.for([
+  ['just after the start goes only to the successor', 0, [0, 1]],
+  ['just before the start goes only to that job', 1, [1, 2]],
+  ['before every commit does not starve the job', 50, [5, 5]],
+] as const)('an add %s', ([, conflicts, expected]) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    const queue = start().dure.queue<number>('index')
+    const runs: number[] = []
+    let adds = 0
+    const add = () => queue.add(adds++, { debounce: { key: 'doc-1', delayMs: 0 } })
+    const commit = store.commit.bind(store)
+    let hasStarted = false
+    store.commit = async (transaction, options) => {
+      if (hasStarted || !transaction.operations.some(({ key }) => text(key).includes('debounce\0run')))
+        return commit(transaction, options)
+      if (adds <= conflicts) await add()
+      const result = await commit(transaction, options)
+      hasStarted = result.committed
+      if (hasStarted) await add()
+      return result
+    }
+    await add()
+    await dure.queue<number>('index').work(({ data }) => void runs.push(data))
+    await sleep(3_000)
+    expect(runs).toEqual(expected)
+  }),
+)

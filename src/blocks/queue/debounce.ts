@@ -22,6 +22,8 @@ const KEY_CHARACTERS_MAX = 256
 /** The first line of a debounce row is a time or a generated job id. */
 const LINE_BYTES_MAX = 40
 const DEFAULT_MAX_FACTOR = 10
+/** How often adds may make the start of a job conflict, before it starts in two commits. */
+const START_CONFLICTS_MAX = 3
 /**
  * Bounds on the interval at which a debounced job checks whether the previous job with its debounce key has ended.
  * Between these bounds, the interval is a tenth of the time that the job has waited so far.
@@ -247,9 +249,8 @@ export function postponedUntil(
  * the latest data, the time to wait until if it cannot start yet, or undefined if the claim was lost. It is safe to
  * retry after any error.
  *
- * It first stops adds from merging into this job (by deleting the `next` row), and only then reads the data. In the
- * opposite order, the start would have to be retried whenever the data changed, and a steady stream of adds would
- * starve it.
+ * One commit takes the data and stops adds from merging into this job. A steady stream of adds would starve that commit,
+ * so after a few conflicts the job first stops the merging, and only then reads the data.
  */
 export async function startDebounced<Job extends StoredJob>(
   context: BlockContext,
@@ -259,7 +260,7 @@ export async function startDebounced<Job extends StoredJob>(
   const { store, runtime } = context
   const keyOf = (row: 'next' | 'run' | 'dead'): Uint8Array => debounceKey(queue, claimed.debounce!.key, row)
   const claim = { key: claimed.key, version: claimed.version }
-  for (;;) {
+  for (let conflicts = 0; ; conflicts++) {
     const debounced = await readDebounced(context, queue, claimed)
     const { job, running, next, latest } = debounced
     if (latest === undefined) return job
@@ -269,9 +270,13 @@ export async function startDebounced<Job extends StoredJob>(
       const operations: Operation[] = [
         { kind: 'delete', key: keyOf('next') },
         { kind: 'delete', key: keyOf('dead') },
-        { kind: 'put', key: keyOf('run'), value: withLine(job.id) },
       ]
-      const result = await store.commit({ comparisons: [claim, running], operations })
+      const comparisons = [claim, running]
+      if (conflicts < START_CONFLICTS_MAX) {
+        comparisons.push(latest)
+        operations.push(putStarted(queue, job.debounce!.key, job), { kind: 'delete', key: latest.key })
+      } else operations.push({ kind: 'put', key: keyOf('run'), value: withLine(job.id) })
+      const result = await store.commit({ comparisons, operations })
       if (!result.committed && result.found[0] !== claim.version) return undefined
       continue
     }

@@ -46,7 +46,10 @@ test.each([0, 1])(
       const [{ dure, store }, dying] = [start(), start()]
       const queue = dure.queue('index', { keepMs: 0 })
       intercept(dying.store, async (request) => {
-        if (writes(request, 'delete', 'debounce\0data')) await never()
+        if (!writes(request, 'delete', 'debounce\0data')) return
+        if (!writes(request, 'delete', 'debounce\0next')) await never()
+        // Conflicts make the job start in two commits.
+        await queue.add(1, { debounce: { ...debounce, delayMs: 0 } })
       })
       await dying.dure.queue('index').work(never)
       await queue.add(1, { debounce })
