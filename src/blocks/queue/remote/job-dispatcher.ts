@@ -108,6 +108,8 @@ class JobDispatcher {
   readonly #polls = new Set<Poll>()
   readonly #claimed: ClaimedJob[] = []
   readonly #inFlight = new Set<Promise<unknown>>()
+  /** Until the missed occurrences have added their jobs, an empty scan does not show that nothing is due. */
+  #hasCheckedSchedules = false
   #linger: Timer | undefined
   /** The error of the latest claim, if it failed. */
   #failure: { readonly error: unknown } | undefined
@@ -215,6 +217,10 @@ class JobDispatcher {
         parent,
         onTrouble: undefined,
         signal,
+        onPass: () => {
+          if (!this.#hasCheckedSchedules) this.#waiting.abort()
+          this.#hasCheckedSchedules = true
+        },
       }),
     ]
     await Promise.race(loops)
@@ -241,7 +247,7 @@ class JobDispatcher {
    */
   #beginCheck(): (() => void) | undefined {
     const due = [...this.#polls].filter(({ isDue, isServed }) => isDue && !isServed)
-    if (due.length === 0) return undefined
+    if (due.length === 0 || !this.#hasCheckedSchedules) return undefined
     return () => {
       for (const poll of due) poll.end([])
     }

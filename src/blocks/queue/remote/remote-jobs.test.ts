@@ -228,3 +228,33 @@ test('a claim that the store does not serve in time may be retried', () =>
     const refusal = { code: 'unavailable', outcome: 'failed', retryable: true }
     await expect(queue.remote.claim({ timeoutMs: 100 })).rejects.toMatchObject(refusal)
   }))
+
+test('the first claim gets the job of a missed occurrence without waiting', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    await dure.queue('q').schedules.put('a', { everyMs: 60_000 }, 1)
+    await sleep(60_000)
+    const commit = store.commit.bind(store)
+    vi.spyOn(store, 'commit').mockImplementation(async (transaction, options) => {
+      if (transaction.operations.some(({ key }) => text(key).includes('cron-state'))) await sleep(20)
+      return commit(transaction, options)
+    })
+    expect(await dure.queue('q').remote.claim()).toMatchObject([{ data: 1 }])
+  }))
+
+test('simultaneous heartbeats for the jobs of one claim conflict at most once each', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure, store } = start()
+    const queue = dure.queue('q')
+    await queue.addMany(Array(30).fill(0))
+    const jobs = await queue.remote.claim({ max: 30 })
+    const commit = vi.spyOn(store, 'commit')
+    const progressOf = (at: number) => (at % 2 === 0 ? at : undefined)
+    const results = await Promise.all(
+      jobs.map(({ id, token }, at) => queue.remote.heartbeat([{ id, token, progress: progressOf(at) }])),
+    )
+    expect(results.flat().filter(({ ok }) => ok)).toHaveLength(30)
+    expect(commit.mock.calls.length).toBeLessThan(60)
+    for (const [at, { id }] of jobs.entries())
+      expect((await queue.get(id).state())?.progress).toBe(progressOf(at))
+  }))

@@ -106,13 +106,15 @@ export class RemoteJobs<Data, Result> {
     const reports = jobs.map(({ progress }) =>
       progress === undefined ? undefined : encodeProgress(progress),
     )
-    const refusals = await updateHeld(this.#reader, tickets, options, ({ job, session, lease }, at) => ({
-      unchanged: session,
-      operations: [
-        putLease(session.key, lease),
-        ...putProgress(queue, { id: job.id, progress: reports[at] }),
-      ],
-    }))
+    const firstVersions: number[] = []
+    const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => {
+      const { job, session, lease, checkpoint } = held
+      const operations = putProgress(queue, { id: job.id, progress: reports[at] })
+      firstVersions[at] ??= session.version
+      // A lease that was renewed during this call is left alone, or the heartbeats that share it would keep conflicting.
+      if (session.version !== firstVersions[at]) return { unchanged: checkpoint, operations }
+      return { unchanged: session, operations: [putLease(session.key, lease), ...operations] }
+    })
     // A valid heartbeat keeps the dispatcher running, so that the queue's schedules fire even while all remote workers
     // are busy and none polls.
     if (refusals.includes(undefined)) dispatcherOf(context, queue).keepRunning()

@@ -80,6 +80,7 @@ async function commit(
   const compared = batch.flatMap(({ claim, unchanged }) => [claim, unchanged])
   const comparisons = [...new Map(compared.map(({ key, version }) => [text(key), { key, version }])).values()]
   const operations = withoutRepeats(batch.flatMap((update) => update.operations))
+  if (operations.length === 0) return true
   await Promise.all(batch.map(({ prepare }) => prepare?.()))
   const { committed } = await store.commit({ comparisons, operations }, call)
   if (committed) for (const { report } of batch) report?.()

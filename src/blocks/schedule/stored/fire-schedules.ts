@@ -112,8 +112,9 @@ const deleteOf = ({ key }: Comparison): Operation => ({ kind: 'delete', key })
 async function plan(firing: Firing, rows: ScheduleRows): Promise<Plan> {
   const { definition, state, error } = rows
   if (error !== undefined || definition === undefined) return { rows, error }
-  const previous = definition.settings.overlap === 'skip' ? state?.lastJobId : undefined
-  const overlaps = previous !== undefined && (await firing.queue.isActive(previous))
+  const previous = definition.settings.overlap === 'skip' ? [state?.lastJobId, state?.manualJobId] : []
+  let overlaps = false
+  for (const id of previous) overlaps ||= id !== undefined && (await firing.queue.isActive(id))
   try {
     return advance(firing, rows, definition, overlaps)
   } catch (thrown) {
@@ -155,7 +156,7 @@ function advance(
     }
   if (overlaps) return planned({ ...passed, skipped: skipped + 1 })
   const job = jobOf(queue, definition, occurrenceId(rows.id, dueAt), leftMs)
-  return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id }), job }
+  return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id, manualJobId: undefined }), job }
 }
 
 /**

@@ -28,6 +28,8 @@ interface RunnerOptions {
   readonly parent: BackgroundTask
   readonly onTrouble: OnTrouble | undefined
   readonly signal: AbortSignal
+  /** Called after each pass over the due schedules, also one that failed or found none. */
+  readonly onPass?: () => void
 }
 
 /** Fires the stored schedules of a queue until the signal is aborted. Never rejects. */
@@ -41,12 +43,14 @@ class ScheduleRunner {
   readonly #timers: KeyRange
   readonly #task: BackgroundTask
   readonly #firing: Firing
+  readonly #onPass: RunnerOptions['onPass']
   #conflicts = 0
 
-  constructor(context: BlockContext, { queue, parent, onTrouble, signal }: RunnerOptions) {
+  constructor(context: BlockContext, { queue, parent, onTrouble, signal, onPass }: RunnerOptions) {
     const where = `queue ${queue.name}`
     this.#context = context
     this.#signal = signal
+    this.#onPass = onPass
     this.#timers = prefixRange(queue.rowKey('cron-timer'))
     this.#task = new BackgroundTask(context, { where, action: 'fire its schedules', parent, onTrouble })
     const onBroken = (id: string, error: unknown): void => {
@@ -57,7 +61,7 @@ class ScheduleRunner {
   }
 
   run(): Promise<void> {
-    return this.#task.loop(this.#signal, () => this.#step())
+    return this.#task.loop(this.#signal, () => this.#step().finally(this.#onPass))
   }
 
   /** Fires all schedules that are due. If there are none, waits until the next schedule becomes due. */
@@ -68,6 +72,7 @@ class ScheduleRunner {
     let page = await this.#scan(this.#timers.from)
     if (page.due.length === 0) {
       this.#task.succeeded()
+      this.#onPass?.()
       return this.#wait(cursor, page.nextMs)
     }
     while (page.due.length > 0 && !signal.aborted) {

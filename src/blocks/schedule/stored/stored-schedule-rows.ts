@@ -40,6 +40,8 @@ export interface Definition extends Timetable {
 export interface State extends Progress {
   readonly isPaused?: boolean | undefined
   readonly lastJobId?: string | undefined
+  /** The latest job of `runNow`, until an occurrence adds a job. */
+  readonly manualJobId?: string | undefined
   /** `fired` counts the occurrences that added a job. `skipped` counts those skipped because of `overlap: 'skip'`. */
   readonly fired?: number | undefined
   readonly skipped?: number | undefined

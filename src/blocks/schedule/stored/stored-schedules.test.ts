@@ -306,3 +306,29 @@ test.for([
       expect([minutes, logger.events().includes('job-expired')]).toEqual([expected, isLogged])
     }),
 )
+
+test('a pause that ends before spreadMs has made a job due does not drop it', () =>
+  inVirtualTime(async (processes) => {
+    const { schedules, minutes, work } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { spreadMs: MINUTE })
+    await work()
+    for (const waitMs of [0, 50_001]) {
+      await processes.sleep(waitMs)
+      await schedules.pause('a')
+      await schedules.resume('a')
+    }
+    await processes.sleep(MINUTE)
+    expect(minutes).toEqual([1])
+  }))
+
+test("overlap: 'skip' adds no job beside that of runNow", () =>
+  inVirtualTime(async (processes) => {
+    const { schedules, queue } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { overlap: 'skip' })
+    await queue.work(() => processes.sleep(MINUTE), { concurrency: 2 })
+    await schedules.runNow('a')
+    await processes.sleep(MINUTE)
+    expect(await schedules.get('a')).toMatchObject({ fired: 0, skipped: 1 })
+    await processes.sleep(MINUTE)
+    expect(await schedules.get('a')).toMatchObject({ fired: 1, skipped: 1 })
+  }))

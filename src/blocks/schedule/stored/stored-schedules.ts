@@ -31,6 +31,7 @@ import {
   definitionKey,
   deleteRows,
   isSameDefinition,
+  offsetOf,
   putDefinition,
   putState,
   putTimer,
@@ -221,10 +222,15 @@ export class StoredSchedules<Data> {
    */
   async runNow(id: string, options: CallOptions = {}): Promise<{ readonly id: string }> {
     const call = this.#callOf('runNow', id, options)
-    const definition = this.#require(await this.#read(id, call))
-    const job = jobOf(this.#queue, definition, undefined)
-    await this.#context.store.commit({ operations: job.operations }, call)
-    return { id: job.id }
+    let manualJobId = ''
+    await this.#update(id, call, (rows) => {
+      const definition = this.#require(rows)
+      const job = jobOf(this.#queue, definition, undefined)
+      manualJobId = job.id
+      const state = rows.state ?? this.#occurrences.current(definition, undefined)
+      return [...job.operations, putState(this.#queue, id, { ...state, manualJobId })]
+    })
+    return { id: manualJobId }
   }
 
   #check(definition: Definition): void {
@@ -274,8 +280,8 @@ export class StoredSchedules<Data> {
       const definition = this.#require(rows)
       const state: State = this.#occurrences.current(definition, rows.state)
       if ((state.isPaused ?? false) === isPaused) return []
-      const passedAt = Math.max(this.#context.runtime.clock.wallMs(), state.passedAt ?? 0)
-      const progress = this.#occurrences.skipTo(definition, passedAt)
+      const passedAt = Math.floor(this.#context.runtime.clock.wallMs()) - offsetOf(id, definition.settings)
+      const progress = state.dueAt > passedAt ? state : this.#occurrences.skipTo(definition, passedAt)
       return this.#advance(rows, definition, { ...state, ...progress, isPaused })
     })
   }
