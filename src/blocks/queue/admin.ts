@@ -1,10 +1,12 @@
 import { internal } from '../../foundation/internal.ts'
-import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import { Creations } from '../transaction/creations.ts'
 import type { Tx } from '../transaction/tx.ts'
-import { resolveDeadLetter } from './dead-letter/resolve-dead-letters.ts'
+import { decodeLetter, pagesOf } from './dead-letter/dead-letter-rows.ts'
+import { resolveDeadLetter, resolveInOrder } from './dead-letter/resolve-dead-letters.ts'
+import { findJob } from './find-job.ts'
 import { rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions } from './new-jobs.ts'
 import type { Queue } from './queue.ts'
@@ -50,4 +52,28 @@ export async function discardDeadLetter(
   const key = rowKey(queue, 'dead', id)
   const { value, version } = await context.store.get(key, options)
   return value !== undefined && resolveDeadLetter(context, queue, { key, value, version }, 'discard', options)
+}
+
+/** Replays the dead letters with these ids, or else all of `key` or the queue, in order. Returns the ids that it replayed. */
+export async function replaySelected(
+  context: BlockContext,
+  queue: string,
+  { ids, key }: { readonly ids: readonly string[] | undefined; readonly key: string | undefined },
+  call: CallOptions,
+): Promise<Set<string>> {
+  async function* pages(): AsyncGenerator<StoredRow[]> {
+    for (const id of new Set(ids)) {
+      // `findJob` may scan the queue for an unknown id.
+      if (!(await context.store.get(rowKey(queue, 'dead', id), call)).exists) continue
+      const { live, dead } = await findJob(context, queue, id, call)
+      if (live === undefined && dead !== undefined) yield [dead]
+    }
+    if (ids !== undefined) return
+    for await (const page of pagesOf(context, queue, {}, call))
+      yield page.filter((row) => key === undefined || decodeLetter(row).metadata.group === key)
+  }
+  const replayed = new Set<string>()
+  const onResolved = (row: StoredRow): void => void replayed.add(decodeLetter(row).metadata.id)
+  await resolveInOrder({ context, queue, action: 'replay', call, onResolved }, pages())
+  return replayed
 }

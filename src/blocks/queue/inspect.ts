@@ -20,7 +20,7 @@ import {
 import { findJob } from './find-job.ts'
 import { awaitResult } from './handle/await-result.ts'
 import { JobHandle } from './handle/job-handle.ts'
-import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
+import { isResultPending, type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
 import { PEEK_BYTES, partRange, type RowKind } from './job-rows.ts'
@@ -185,6 +185,9 @@ export async function readJob(
 ): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
   const rows = await findJob(context, queue, id, options, SCANNED_ROWS_MAX)
   const state = await stateOf(readerOf(context, queue), id, rows, options)
+  // A client that saw `done` would stop polling, and take the missing result for the handler's.
+  if (state && (await isResultPending(readerOf(context, queue), id, rows, options)))
+    return { ...state, state: 'running', isDeadLetter: false }
   return state && { ...state, isDeadLetter: rows.live === undefined && rows.dead !== undefined }
 }
 

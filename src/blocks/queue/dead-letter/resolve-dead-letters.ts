@@ -29,6 +29,7 @@ interface Resolution {
   readonly queue: string
   readonly action: Action
   readonly call: CallOptions | undefined
+  readonly onResolved?: (row: StoredRow) => void
 }
 
 /** The part of a commit that replays or discards one dead letter. */
@@ -55,10 +56,18 @@ export async function resolveDeadLetters(
     `select some with queue.deadLetters(), and call ${action}() on each`,
   )
   const call = { signal: options.signal, timeoutMs: options.timeoutMs }
-  const resolution = { context, queue, action, call }
+  return resolveInOrder({ context, queue, action, call }, pagesOf(context, queue, {}, call))
+}
+
+/** Resolves these dead letters, and returns how many. Those of one key are replayed in their original order. */
+export async function resolveInOrder(
+  resolution: Resolution,
+  pages: AsyncIterable<readonly StoredRow[]>,
+): Promise<number> {
+  const { action } = resolution
   const keyed: (Comparison & { readonly addedIn: number; readonly order: string })[] = []
   let count = 0
-  for await (const page of pagesOf(context, queue, {}, call)) {
+  for await (const page of pages) {
     const unordered: StoredRow[] = []
     for (const row of page) {
       const {
@@ -116,9 +125,11 @@ async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): 
       left = await plan([...unresolved, ...left.map(({ row }) => row)])
       continue
     }
-    for (const { superseded: job } of batch) {
-      if (job === undefined) count++
-      else
+    for (const { row, superseded: job } of batch) {
+      if (job === undefined) {
+        count++
+        resolution.onResolved?.(row)
+      } else
         logOf(context).warn(
           { event: 'job-superseded', where, job },
           `${where}: the dead letter ${job} was discarded instead of replayed, because a job with newer data for its debounce key has started since`,

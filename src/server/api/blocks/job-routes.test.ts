@@ -138,3 +138,49 @@ test('the search for a job of an earlier release is bounded', async () => {
   expect((await call(`POST ${JOBS}/lastjob/cancel`)).body.code).toBe('unsupported')
   expect(await dure.queue('mails').get('lastjob').cancel()).toBe(true)
 })
+
+test.for([
+  [510, { state: 'dead', key: 'a' }],
+  [3, { ids: ['1', '2', '3'] }],
+] as const)('a bulk retry keeps the order of the %i dead letters of a key', async ([length, selection]) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const mails = dure.queue<number>('mails', { perKey: { concurrency: 1 } })
+  const numbers = Array.from({ length }, (_, at) => length - at)
+  await mails.addMany(numbers, { key: 'a', idempotencyKey: String })
+  await mails.add(0, { key: 'b' })
+  let sent: number[] | undefined
+  await mails.work(({ data }) => sent?.push(data) ?? Promise.reject(new Error('down')), {
+    onError: () => 'dead-letter',
+  })
+  await dure.drain()
+  sent = []
+  const { body } = await callApi(dure)('POST /v1/queues/mails/bulk', { action: 'retry', ...selection })
+  await dure.drain()
+  expect(sent).toEqual(numbers)
+  expect(body).toEqual({
+    results: numbers
+      .map(String)
+      .sort()
+      .map((id) => ({ id, changed: true })),
+    next: null,
+  })
+})
+
+test.for([
+  [(): string => 'sent', { result: 'sent' }],
+  [() => Promise.reject(new Error('down')), { error: expect.stringContaining('down') }],
+] as const)('wait_ms waits for a handler that has called tx.confirm (%#)', async ([finish, outcome]) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const mails = dure.queue<number, string>('mails')
+  await mails.add(1, { idempotencyKey: 'a' })
+  await mails.work(async (job) => {
+    await dure.transact((tx) => tx.confirm(job))
+    await dure.sleep(1_000)
+    return finish()
+  })
+  await dure.drain()
+  const waiting = callApi(dure)(`GET ${JOBS}/a?wait_ms=5000`)
+  expect((await callApi(dure)(`GET ${JOBS}/a`)).body.state).toBe('running')
+  await dure.advance(2_000)
+  expect((await waiting).body).toMatchObject({ state: 'done', ...outcome })
+})

@@ -1,8 +1,8 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import { addEach, discardDeadLetter } from '../../../blocks/queue/admin.ts'
+import { addEach, discardDeadLetter, replaySelected } from '../../../blocks/queue/admin.ts'
 import { hasEnded } from '../../../blocks/queue/handle/job-state.ts'
-import { jobHandleOf, listJobPage, readJob } from '../../../blocks/queue/inspect.ts'
+import { jobHandleOf, listJobPage, readJob, readPerKey } from '../../../blocks/queue/inspect.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { problemSchema, toProblem } from '../../transport/problem.ts'
@@ -48,7 +48,7 @@ const bulkRequest = z
       .enum(['waiting', 'delayed', 'running', 'failed', 'dead'])
       .optional()
       .meta({
-        description: `Instead of \`ids\`: the next ${BULK_JOBS_MAX} jobs in this state. Both \`failed\` and \`dead\` select the dead letters.`,
+        description: `Instead of \`ids\`: the next ${BULK_JOBS_MAX} jobs in this state. Both \`failed\` and \`dead\` select the dead letters. With a per-key concurrency of 1, one request retries all of them, in their original order.`,
       }),
     key: jobKey.optional().meta({ description: 'With `state`: only the jobs with this key.' }),
     cursor: pageQuery.shape.cursor,
@@ -227,13 +227,23 @@ export const jobRoutes: readonly Route[] = [
         after: cursor,
         limit: BULK_JOBS_MAX,
       } as const
+      const isOrdered =
+        action === 'retry' &&
+        (selection.state ?? 'dead') === 'dead' &&
+        (await readPerKey(dure.store, queue, call))?.concurrency === 1
+      const replayed = isOrdered
+        ? await replaySelected(contextOf(dure), queue, { ids: body.ids, key }, call)
+        : undefined
+      // Pages are in the order of the ids, so an ordered replay cannot be split into pages.
+      if (replayed && state)
+        return { results: [...replayed].sort().map((id) => ({ id, changed: true })), next: null }
+      const change = (id: string) =>
+        replayed?.has(id) ? { id, changed: true } : changeOneOfMany(dure, { action, queue, id, reason }, call)
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []
-      for (let at = 0; at < ids.length; at += BULK_CONCURRENCY) {
-        const changes = ids.slice(at, at + BULK_CONCURRENCY).map((id) => ({ action, queue, id, reason }))
-        results.push(...(await Promise.all(changes.map((change) => changeOneOfMany(dure, change, call)))))
-      }
+      for (let at = 0; at < ids.length; at += BULK_CONCURRENCY)
+        results.push(...(await Promise.all(ids.slice(at, at + BULK_CONCURRENCY).map(change))))
       return { results, next: page?.next ?? null }
     },
   }),

@@ -7,6 +7,8 @@ const STATE_CODES: readonly ErrorCode[] = [
   'job-cancelled',
   'job-expired',
   'undone',
+  // The result was lost, or is not kept.
+  'invalid',
 ]
 
 /** Waits at most `waitMs` for a job or saga to finish, successfully or not. */
