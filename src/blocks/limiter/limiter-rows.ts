@@ -23,8 +23,8 @@ interface KeyState {
 }
 
 /**
- * The stored usage of one rate-limited key. `count` and `perMs` record the limit that the last writer used; they are
- * for display only.
+ * The stored usage of one rate-limited key. `count` and `perMs` record the limit that the last writer used; they
+ * affect no decision.
  */
 export interface UsageRow extends Rate, KeyState {}
 
@@ -49,7 +49,7 @@ export const decodeUsageRow = (key: Uint8Array, value: Uint8Array): UsageRow =>
       usage.every(([atMs, units]) => Number.isFinite(atMs + units)),
   )
 
-export const usageOf = (key: Uint8Array, value: Uint8Array | undefined): KeyState =>
+export const usageOf = (key: Uint8Array, value: Uint8Array | undefined): KeyState & Partial<Rate> =>
   value === undefined ? { usage: [] } : decodeUsageRow(key, value)
 
 export const encodeUsage = (

@@ -3,6 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { usageKey } from './limiter-rows.ts'
 import { decide, perSecondLimit, type Usage } from './sliding-window.ts'
 
@@ -168,3 +169,11 @@ test.for(['directly', 'in a transaction'])(
       expect((await ahead.take('a')).isAllowed).toBe(false)
     }),
 )
+
+test('two periods under one name are reported once', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    for (const perMs of [1_000, 60_000, 1_000]) await dure.limiter('api', { count: 5, perMs }).take('alice')
+    expect(logger.events()).toEqual(['limits-changed'])
+  }))

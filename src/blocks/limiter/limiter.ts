@@ -130,7 +130,8 @@ export class Limiter {
     const row = usageKey(this.name, key)
     const attempt = joinAttempt(tx, { kind: 'limiter', name: this.name, store })
     return attempt.updateRow(`${LIMITERS}\0${this.name}`, key, (value) => {
-      const { usage: before, waiters } = usageOf(row, value)
+      const { usage: before, waiters, perMs } = usageOf(row, value)
+      this.#dependencies.takes.checkPeriod(row, perMs, this.#rate)
       const nowMs = this.#dependencies.takes.clock.nowMs(row, before)
       const { allowance, usage } = decide(before, this.#rate, cost, nowMs)
       return {

@@ -3,6 +3,7 @@ import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockContext, backoffTimers, pause } from '../core/block-context.ts'
+import { logOf } from '../core/monitor.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
 import { encodeUsage, usageOf } from './limiter-rows.ts'
 import { type Allowance, decide, type Rate } from './sliding-window.ts'
@@ -80,6 +81,14 @@ export class TakeBatcher {
     })
   }
 
+  /** Warns if a key was last used with another period, because the shorter one discards the usage of the longer one. */
+  checkPeriod(key: Uint8Array, lastMs: number | undefined, { perMs }: Rate): void {
+    if (lastMs === undefined || lastMs === perMs) return
+    const where = `limiter ${text(key).split('\0')[1]}`
+    const message = `${where}: a key is used with a perMs of both ${lastMs} and ${perMs}, so the longer period is not enforced: unless a deploy is changing it, give each limit its own name`
+    logOf(this.#context).warnOnce({ event: 'limits-changed', where }, message, `limits-changed ${where}`)
+  }
+
   /** Decides the waiting `take` calls of one key, batch by batch, until none is left. Never rejects. */
   async #serve(key: Uint8Array, waiting: Set<Take>): Promise<void> {
     const { runtime } = this.#context
@@ -111,11 +120,13 @@ export class TakeBatcher {
       timeoutMs: Math.max(1, Math.ceil(deadlineMs - runtime.clock.monotonicMs())),
     })
     const { value, version } = await store.get(key, call())
-    let { usage, waiters } = usageOf(key, value)
+    let { usage, waiters, perMs } = usageOf(key, value)
     const nowMs = this.clock.nowMs(key, usage)
     let rate: Rate | undefined
     const decided: (readonly [Take, Allowance])[] = []
     for (const take of batch.filter((each) => waiting.has(each))) {
+      this.checkPeriod(key, perMs, take.rate)
+      perMs = take.rate.perMs
       const next = decide(usage, take.rate, take.cost, nowMs)
       take.isSent = next.usage !== usage
       if (take.isSent) rate = take.rate
