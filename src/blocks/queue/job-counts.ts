@@ -15,7 +15,7 @@ import {
 } from './job-rows.ts'
 
 export interface JobCounts {
-  /** Jobs that are due and not claimed, including those held back by a per-key concurrency or rate limit. */
+  /** Jobs that are due and not running, including those held back by a per-key concurrency or rate limit. */
   readonly waiting: number
   /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
@@ -134,7 +134,8 @@ export class JobTally {
       debouncedTo = (await this.#dueTimes)(position.id, job.debounce)
     }
     // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
-    if (kind === 'run' && debouncedTo === 0 && (await this.#isAlive(withoutLabel(row).holder.session))) {
+    const hasStarted = kind === 'run' && debouncedTo === 0 && !job.isRecovering
+    if (hasStarted && (await this.#isAlive(withoutLabel(row).holder.session))) {
       counts.running++
       return true
     }

@@ -307,17 +307,18 @@ export function decodeMetadata<Metadata extends JobMetadata>({
 /** The start of a job's row that `peekJob` needs, unless its id or debounce key is unusually long. */
 export const PEEK_BYTES = 512
 const PEEKED =
-  /"addedAt":(\d+),"begun":(\d+)(?:.*?"expiresAt":([\d.]+))?(?:.*?"debounce":(\{"key":".*?","latestAt":[\d.]+\}))?/
+  /"addedAt":(\d+),"begun":(\d+)(.*?"isRecovering":true)?(?:.*?"expiresAt":([\d.]+))?(?:.*?"debounce":(\{"key":".*?","latestAt":[\d.]+\}))?/
 
 /** Reads the fields that decide the state of a waiting job, from a value that may be truncated or malformed. */
 export function peekJob(
   value: Uint8Array,
-): Pick<JobMetadata, 'addedAt' | 'begun' | 'expiresAt' | 'debounce'> {
+): Pick<JobMetadata, 'addedAt' | 'begun' | 'isRecovering' | 'expiresAt' | 'debounce'> {
   const head = Buffer.from(value.subarray(0, PEEK_BYTES)).toString()
-  const [, addedAt = 0, begun = 0, expiresAt, debounce] = PEEKED.exec(head) ?? []
+  const [, addedAt = 0, begun = 0, recovering, expiresAt, debounce] = PEEKED.exec(head) ?? []
   return {
     addedAt: Number(addedAt),
     begun: Number(begun),
+    isRecovering: recovering !== undefined,
     expiresAt: expiresAt === undefined ? undefined : Number(expiresAt),
     debounce: debounce && JSON.parse(debounce),
   }

@@ -1,6 +1,7 @@
 import type { Dure } from '../../../src/app/dure.ts'
-import { hasEnded } from '../../../src/blocks/queue/handle/job-state.ts'
+import { decodeLive, hasEnded } from '../../../src/blocks/queue/handle/job-state.ts'
 import type { Job as ClaimedJob } from '../../../src/blocks/queue/job-handler.ts'
+import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { JobOptions } from '../../../src/blocks/queue/new-jobs.ts'
 import type { AddedJob, Queue } from '../../../src/blocks/queue/queue.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
@@ -29,6 +30,7 @@ class JobsApplication implements Application<Operation> {
   readonly #history: History
   readonly #queue: Queue<number, string>
   #open: Observation['open'] = new Map()
+  #claimed: readonly Job[] = []
   #isPaused = false
   #keyLimit = Infinity
 
@@ -77,7 +79,9 @@ class JobsApplication implements Application<Operation> {
       case 'add':
         return this.#add({ ...operation, ...(operation.own ?? this.#history.setup.usual) })
       case 'cancel': {
-        const running = jobs.filter((job) => this.#open.get(job)?.state === 'running')
+        const running = jobs.filter(
+          (job) => this.#open.get(job)?.state === 'running' || this.#claimed.includes(job),
+        )
         const job = this.#target(
           operation.prefersRunning && running.length > 0 ? running : jobs,
           operation.job,
@@ -114,6 +118,11 @@ class JobsApplication implements Application<Operation> {
       history.listings.push({ listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
+      const rows = history.setup.quota
+        ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
+        : []
+      const ids = rows.map((row) => decodeLive(row).job.id)
+      this.#claimed = [...this.#open.keys()].filter(({ id }) => ids.includes(id!))
       const letters = await collect(this.#queue.deadLetters())
       history.deadLetters = letters.map((letter) => this.#identify(letter))
       for (const job of history.deadLetters)
@@ -125,6 +134,7 @@ class JobsApplication implements Application<Operation> {
       workers: this.#world.workers.filter(({ state }) => state === 'up'),
       keyLimit: this.#keyLimit,
       open: this.#open,
+      claimed: this.#claimed,
     })
   }
 

@@ -166,11 +166,8 @@ export const timedGuarantees: Guarantees<History> = {
         const waitsSince = (startMs: number): boolean =>
           setup.quota !== undefined &&
           observations.every(
-            ({ atMs, open }) =>
-              atMs <= knownMs ||
-              atMs >= startMs ||
-              open.get(lower)?.state === 'running' ||
-              open.get(job)?.state === 'running',
+            ({ atMs, claimed }) =>
+              atMs <= knownMs || atMs >= startMs || claimed.includes(lower) || claimed.includes(job),
           )
         // In an ordered key, a retry keeps its place.
         const attempts =
@@ -185,6 +182,17 @@ export const timedGuarantees: Guarantees<History> = {
         )
           yield `${lower.name} overtook ${name}`
       }
+    }
+  },
+
+  *'the jobs of one key that wait for units do not fill a worker'({ setup, world, observations }) {
+    const { concurrency = 1, perSecond = setup.perKey.perSecond } = setup.work
+    // Claimed jobs also wait for rate limits, and after a crash.
+    if (concurrency === 1 || perSecond !== undefined || world.crashes.length > 0) return
+    for (const { claimed, open, workers } of observations) {
+      const waiting = claimed.filter((job) => job.key !== undefined && open.get(job)?.state === 'waiting')
+      for (const [key, own] of Map.groupBy(waiting, (job) => job.key))
+        if (own.length > workers.length * (concurrency - 1)) yield `${own.length} jobs of ${key} are claimed`
     }
   },
 

@@ -39,6 +39,8 @@ export interface Observation {
   readonly keyLimit: number
   /** The jobs that have not ended. */
   readonly open: ReadonlyMap<Job, JobState<number>>
+  /** The open jobs that a worker has claimed. Only read if there is a quota. */
+  readonly claimed: readonly Job[]
 }
 
 /** What the users of a queue did and saw. */

@@ -38,7 +38,7 @@ export interface Slot {
 }
 
 interface ClaimLoopOptions
-  extends Pick<ClaimerOptions, 'queue' | 'keepMs' | 'perKey' | 'perSecond' | 'batches'> {
+  extends Pick<ClaimerOptions, 'queue' | 'keepMs' | 'perKey' | 'perSecond' | 'batches' | 'holdsBack'> {
   /** The block that the loop belongs to, in logs and in `dure.health()`. */
   readonly block: Pick<WorkerHealth, 'kind' | 'name'>
   readonly concurrency: number
@@ -78,6 +78,7 @@ export class ClaimLoop {
   #callerResumed: Promise<void> | undefined
   #isProbing = false
   #holds = 0
+  readonly #occupants = new Set<ClaimedJob>()
 
   /** Starts to claim. The runner is not called before the caller's synchronous code has ended. */
   constructor(context: BlockContext, session: ClaimSession, runner: ClaimRunner, options: ClaimLoopOptions) {
@@ -121,6 +122,11 @@ export class ClaimLoop {
     await this.#looping
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
+  }
+
+  /** Whether each slot has a job. Slots that are reserved for a claim in flight do not count. */
+  get isFull(): boolean {
+    return this.#occupants.size >= this.#options.concurrency
   }
 
   /** Claims no further jobs until the result is disposed. */
@@ -215,7 +221,9 @@ export class ClaimLoop {
     const isProbe = this.breaker.isOpen && this.breaker.holdsBack({ ...job, counted: job.begun - 1 })
     if (isProbe) this.breaker.startProbe()
     this.#isProbing ||= isProbe
+    this.#occupants.add(job)
     const free = (): void => {
+      this.#occupants.delete(job)
       if (isProbe) this.#isProbing = false
       member?.leave()
       release()

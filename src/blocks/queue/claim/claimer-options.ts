@@ -1,7 +1,7 @@
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import type { Batches } from '../job-handler.ts'
-import type { MalformedRow, QueueRef } from '../job-rows.ts'
+import type { MalformedRow, QueueRef, StoredJob } from '../job-rows.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
@@ -14,6 +14,8 @@ export interface ClaimerOptions extends QueueRef {
   /** The per-key limits that this worker was started with, or `stored` if it does not know the queue's options. */
   readonly perKey: PerKey | 'stored' | undefined
   readonly batches?: Batches | undefined
+  /** Whether a due job with a key should stay in the queue for now. */
+  readonly holdsBack?: (job: StoredJob) => boolean
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
   /** Whether a retry that the open circuit breaker delays may start now, as a probe. */

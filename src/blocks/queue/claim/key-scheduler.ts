@@ -184,13 +184,14 @@ export class KeyScheduler {
   }
 
   /**
-   * Returns a predicate that says whether the circuit breaker delays a job, for one scheduling pass. If a probe may
+   * Returns a predicate that says whether a quota or the circuit breaker delays a job, for one scheduling pass. If a probe may
    * start, it lets the first delayed retry through.
    */
   #holdsBackAllButProbe(): (job: StoredJob) => boolean {
-    const { breaker, mayProbe } = this.#dependencies
+    const { breaker, mayProbe, holdsBack } = this.#dependencies
     let probe: StoredJob | undefined
     return (job) => {
+      if (holdsBack?.(job)) return true
       if (!breaker.holdsBack({ ...job, counted: job.begun })) return false
       if (mayProbe()) probe ??= job
       return job !== probe

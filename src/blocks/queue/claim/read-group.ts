@@ -57,7 +57,7 @@ export interface Group {
   next?: { readonly job: StoredJob; readonly needsSlot: boolean }
   /** For each priority that was read, the first job that is not due yet. */
   readonly delayed: StoredJob[]
-  /** A due retry that the circuit breaker holds back. */
+  /** A due job that a quota or the circuit breaker holds back. */
   heldBack?: StoredJob
   readonly malformed: MalformedRow[]
   /** The writes for due jobs that have expired, or are postponed. */

@@ -23,7 +23,7 @@ export interface Ending {
   readonly operations: readonly Operation[]
   /** Whether the job ends as expired instead of cancelled, because it had already expired. */
   readonly isExpired: boolean
-  /** Whether a live worker is running the job. False for a debounced job that was claimed only to be postponed. */
+  /** Whether a live worker is running the job. False for a claimed job that waits, or may still be postponed. */
   readonly isRunning: boolean
 }
 
@@ -75,6 +75,6 @@ export async function cancellationOf(
     comparisons,
     operations: withoutRepeats(operations),
     isExpired: hasExpired,
-    isRunning: lease !== undefined,
+    isRunning: lease !== undefined && !job.isRecovering,
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../job-rows.ts'
 
 /**
- * - `waiting`: due, and waits for a worker or for the limits of its key.
+ * - `waiting`: due, and waits for a worker, a quota or the limits of its key.
  * - `delayed`: not due yet. This includes jobs that wait for a retry.
  * - `failed`: dead-lettered, or skipped by `onError`.
  * - `expired`: not started within its `expiresInMs`.
@@ -141,8 +141,8 @@ async function liveState<Data>(
     stored.debounce === undefined ? stored : (await readDebounced(context, queue, stored, options)).job
   const dueAt = Math.max(job.dueAt, job.debounce?.dueAt ?? 0)
   const nowMs = context.runtime.clock.wallMs()
-  // A worker may claim a debounced job only to postpone it. Such a claim does not count as an attempt.
-  const isPostponed = session !== undefined && job.debounce?.isStarted === false
+  // A worker may claim a debounced job only to postpone it, and a claimed job may wait for a quota. Neither is an attempt.
+  const isPostponed = session !== undefined && (job.debounce?.isStarted === false || job.isRecovering)
   const isRunning =
     session !== undefined && !isPostponed && (await context.store.get(utf8(session), options)).exists
   const waits = isExpired(job, nowMs) ? 'expired' : isDue({ ...job, dueAt }, nowMs) ? 'waiting' : 'delayed'

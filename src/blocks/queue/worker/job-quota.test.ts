@@ -200,16 +200,48 @@ test("a worker without the limiter's role leaves its jobs to others, and is unhe
     expect([costs(), (await dure.health()).isHealthy]).toEqual([[1, 2, 3], true])
   }))
 
-test('a worker warns once the waiting jobs of one key fill its slots', () =>
+test.for([
+  ['fits starts at once', 10, { key: 'b' }, 0],
+  ['must wait takes turns with them', 61, { key: 'b' }, 2],
+  ['has a higher priority goes first', 61, { key: 'a', priority: 1 }, 1],
+] as const)('behind the waiting jobs of a key, a job that %s', ([, cost, options, period]) =>
   inVirtualTime(async (processes) => {
-    const logger = recordingLogger()
-    const { dure } = processes.start({ logger })
-    await quotaOf(processes).work(dure, { concurrency: 3 })
-    for (const events of [[], ['slots-filled']]) {
-      await dure.queue('q').addMany([60, 60, 60], { key: 'acme' })
-      await processes.sleep(1_000)
-      expect(logger.events()).toEqual(events)
-    }
+    const { starts, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    const queue = dure.queue<number>('q', { perKey: { concurrency: 5 } })
+    await queue.addMany(Array(10).fill(60), { key: 'a' })
+    await work(dure, { concurrency: 5 }, queue)
+    await processes.sleep(500)
+    await queue.add(cost, options)
+    await processes.sleep(10 * RATE.perMs + 1_000)
+    expect(starts.find((each) => each.cost === cost)?.atMs).toBeLessThan(period * RATE.perMs + 1_000)
+    expect(starts).toHaveLength(11)
+  }),
+)
+
+test('a key that was held back uses all units as soon as they return', () =>
+  inVirtualTime(async (processes) => {
+    const { starts, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    await dure.queue('q').addMany(Array(70).fill(5), { key: 'a' })
+    for (const each of [dure, processes.start().dure]) await work(each, { concurrency: 3 })
+    await processes.sleep(2 * RATE.perMs + 500)
+    expect(starts).toHaveLength(60)
+  }))
+
+test('a job that waits for units is listed, counted and cleared as waiting', () =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    const queue = dure.queue('q')
+    const [, second] = await queue.addMany([60, 61])
+    await work(dure)
+    await processes.sleep(1_000)
+    expect(await queue.get(second!.id).state()).toMatchObject({ state: 'waiting', attempts: 0 })
+    expect(await queue.count()).toMatchObject({ waiting: 1, running: 0 })
+    expect(await queue.clear()).toBe(1)
+    await processes.sleep(RATE.perMs)
+    expect(costs()).toEqual([60])
   }))
 
 test('a waiting job of a distant worker is not starved by a nearer one that shares its perSecond', () =>

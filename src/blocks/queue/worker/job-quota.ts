@@ -5,7 +5,6 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { unlessAborted } from '../../core/block-context.ts'
-import { logOf } from '../../core/monitor.ts'
 import type { ClaimLoop } from '../claim/claim-loop.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import type { Completion } from '../claim/job-completer.ts'
@@ -13,7 +12,7 @@ import { expiryOf } from '../claim/prepare-job.ts'
 import { markClaimed } from '../claim/suspects.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import type { WorkOptions } from '../job-handler.ts'
-import { unclaim } from '../job-moves.ts'
+import { dequeue, enqueue, unclaim } from '../job-moves.ts'
 import { attemptName } from '../job-rows.ts'
 import { QuotaLine } from './quota-line.ts'
 import type { RunningJobs } from './running-jobs.ts'
@@ -83,7 +82,13 @@ export class JobQuota<Data> {
       job = marked
       watch()
     }
-    const requeue = (): Admission => ({ job, dismissal: { operations: unclaim(queue, claimed) } })
+    const requeue = (): Admission => {
+      // Only order requires that a job in the queue keeps the slot of its key.
+      const operations = claimed.isUnordered
+        ? [...dequeue(context.runtime, queue, claimed), ...enqueue(queue, { ...unstarted, slot: undefined })]
+        : unclaim(queue, claimed)
+      return { job, dismissal: { operations } }
+    }
     watch()
     try {
       const cost = await this.#costOf(claimed, signal).catch((error: unknown): Refusal => ({ error }))
@@ -93,9 +98,7 @@ export class JobQuota<Data> {
       using _hold = claimed.group === undefined ? this.#loop.hold() : undefined
       let marking: Promise<void> | undefined
       const onWait = (): void => {
-        if (marking !== undefined) return
-        marking = mark('waiting')
-        this.#warnIfFilledBy(claimed.group)
+        marking ??= mark('waiting')
       }
       const verdict = await this.line.enter({ job: unstarted, cost, onWait }, signal)
       await marking
@@ -107,16 +110,6 @@ export class JobQuota<Data> {
       this.#stops.delete(stop)
       claimed.lease.signal.removeEventListener('abort', stop)
     }
-  }
-
-  #warnIfFilledBy(key: string | undefined): void {
-    const { context, queue, options } = this.#definition
-    if (key === undefined || this.line.countOf(key) < Math.max(2, options.concurrency ?? 1)) return
-    const where = `queue ${queue}`
-    logOf(context).warnOnce(
-      { event: 'slots-filled', where },
-      `${where}: the jobs of one key fill all slots while they wait for the limiter, which delays other keys: set perKey.concurrency below concurrency`,
-    )
   }
 
   async #costOf({ id, data, trace }: ClaimedJob, signal: AbortSignal): Promise<number | Refusal> {

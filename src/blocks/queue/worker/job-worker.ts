@@ -119,6 +119,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
       perSecond,
       keepMs,
       batches,
+      holdsBack: (job) => this.#quota?.line.holdsBack(job) ?? false,
     })
     const { background: parent, closing } = this.loop
     const reporting = { where, parent, onTrouble }

@@ -1,4 +1,5 @@
 import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
+import { groupBy } from '../../../foundation/collections/group-by.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { pause } from '../../core/block-context.ts'
@@ -8,7 +9,7 @@ import { afterMicrotasks } from '../../core/scheduling.ts'
 import { type Quota, QuotaTurn } from '../../limiter/quota-turn.ts'
 import type { ClaimLoop } from '../claim/claim-loop.ts'
 import { isExpired, type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
-import { hashOf } from '../keys/group-rows.ts'
+import { hashOf, putNotice } from '../keys/group-rows.ts'
 import { readStartGates } from './start-gates.ts'
 
 /** Few enough for their gates to fit into one commit. */
@@ -31,7 +32,7 @@ interface Options extends QueueRef {
   readonly quota: Quota
   readonly perSecond: number | undefined
   readonly task: BackgroundTask
-  readonly loop: Pick<ClaimLoop, 'closing' | 'hold'>
+  readonly loop: Pick<ClaimLoop, 'closing' | 'hold' | 'isFull'>
 }
 
 /** The claimed jobs of one worker that need units of a limiter. Those of one key get them in order. */
@@ -41,6 +42,9 @@ export class QuotaLine {
   readonly #options: Options
   readonly #worker: number
   readonly #entries = new Map<Entry, (verdict: Verdict) => void>()
+  /** The keys whose first job waits for units, with the priority of that job. */
+  readonly #shortOfUnits = new Map<StoredJob['group'], number>()
+  readonly #heldBack = new Set<string>()
   #changed = new AbortController()
   #isWaiting = false
   /** Stops the worker from claiming after a permanent error, such as a missing role. */
@@ -67,15 +71,36 @@ export class QuotaLine {
     })
   }
 
-  countOf(key: string): number {
-    return [...this.#entries.keys()].filter(({ job }) => job.group === key).length
+  /** Whether the job would only wait behind another of its key. If so, the key gets a notice when that has changed. */
+  holdsBack({ group, priority }: StoredJob): boolean {
+    const isBehind = priority <= (this.#shortOfUnits.get(group) ?? Number.NEGATIVE_INFINITY)
+    if (isBehind) this.#heldBack.add(group!)
+    return isBehind
+  }
+
+  /** Moves the keys that have started a job to the back. If the worker is full, requeues a job that waits behind its key. */
+  #shareSlots(started: readonly Entry[]): void {
+    const served = new Set(started.map(({ job }) => job.group))
+    for (const [entry, leave] of [...this.#entries]) {
+      if (!served.has(entry.job.group)) continue
+      this.#entries.delete(entry)
+      this.#entries.set(entry, leave)
+    }
+    if (!this.#options.loop.isFull) return
+    for (const [key, own] of groupBy(this.#inOrder(), ({ job }) => job.group))
+      if (key !== undefined && own.length > 1 && this.#shortOfUnits.has(key))
+        return void this.#entries.get(own.at(-1)!)!('requeue')
+  }
+
+  #inOrder(): Entry[] {
+    return [...this.#entries.keys()].sort((left, right) => right.job.priority - left.job.priority)
   }
 
   async #serve(): Promise<void> {
     const { context, task, loop } = this.#options
     const { closing } = loop
     await afterMicrotasks(context.runtime)
-    while (this.#entries.size > 0 || this.#isWaiting) {
+    while (this.#entries.size > 0 || this.#isWaiting || this.#shortOfUnits.size > 0) {
       try {
         await this.#round()
         task.succeeded()
@@ -102,7 +127,7 @@ export class QuotaLine {
     const { store, runtime } = context
     const { signal } = (this.#changed = new AbortController())
     const from = this.#isWaiting ? await store.cursor() : undefined
-    const entries = [...this.#entries.keys()]
+    const entries = this.#inOrder()
     const jobKeys = [...new Set(entries.map(({ job }) => job.group))].slice(0, KEYS_PER_COMMIT)
     const keys = [quota.key, rowKey(queue, 'halt')]
     const [[usage, halt], gates] = await Promise.all([
@@ -117,6 +142,7 @@ export class QuotaLine {
     const turn = new QuotaTurn(quota, this.#worker, usage!.value)
     const starting: Entry[] = []
     const waits = new Map<StoredJob['group'], number>()
+    this.#shortOfUnits.clear()
     for (const entry of entries) {
       const { job, cost } = entry
       if (!this.#entries.has(entry) || !jobKeys.includes(job.group) || waits.has(job.group)) continue
@@ -130,6 +156,7 @@ export class QuotaLine {
       }
       if (sharedMs > 0 || keyMs > 0) {
         waits.set(job.group, sharedMs || keyMs)
+        if (unitsMs > 0) this.#shortOfUnits.set(job.group, job.priority)
         turn.reserve(cost, unitsMs === 0 ? gate : undefined)
         continue
       }
@@ -139,10 +166,16 @@ export class QuotaLine {
     }
     // Only a write shows that a permanent error has ended, so the worker then joins the waiters briefly.
     const waitMs = waits.size > 0 ? Math.min(...waits.values()) : this.#hold ? 1 : 0
-    const operations = [...turn.end(waitMs), ...gates.operations()]
+    const released = [...this.#heldBack]
+      .filter((key) => !this.#shortOfUnits.has(key))
+      .slice(0, KEYS_PER_COMMIT)
+    const notices = released.map((key) => putNotice(queue, hashOf(key)))
+    const operations = [...turn.end(waitMs), ...gates.operations(), ...notices]
     const comparisons = [{ key: quota.key, version: usage!.version }, ...gates.comparisons]
     if (operations.length > 0 && !(await store.commit({ comparisons, operations })).committed) return
     for (const entry of starting) this.#entries.get(entry)?.('start')
+    for (const key of released) this.#heldBack.delete(key)
+    this.#shareSlots(starting)
     this.#isWaiting = waitMs > 0
     if (!this.#isWaiting) return
     let dueInMs = waitMs
