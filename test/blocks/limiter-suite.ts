@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
+import { partRange } from '../../src/blocks/queue/job-rows.ts'
 import type { Dure } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
+import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { eventually } from '../promises/eventually.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -67,25 +69,28 @@ export function limiterSuite(clients: () => readonly [Dure, Dure]): void {
         dure
           .queue<number>(name)
           .work(({ data }) => void ran.push(data), { limiter, cost: (data) => data, attempts: 1 })
-      const counts = eventually(() => queue.count())
+      const counts = eventually(async () => ({
+        claimed: (await collect(other.store.range(partRange(name, 'run')))).length,
+        ...(await queue.count()),
+      }))
       await limiter.take('jobs', { cost: 7 })
       await using first = await work()
       await expect((await queue.add(9, { key, expiresInMs: 300 })).result()).rejects.toMatchObject({
         code: 'job-expired',
       })
       const [large, small, last] = await queue.addMany([8, 3, 5], { key })
-      await counts.toMatchObject({ running: 1, waiting: 2 })
+      await counts.toMatchObject({ claimed: 1, waiting: 3 })
       expect(await queue.get(large!.id).cancel()).toBe(true)
       await small!.result()
-      await counts.toMatchObject({ running: 1, waiting: 0 })
+      await counts.toMatchObject({ claimed: 1, waiting: 1 })
       await queue.pause()
-      await counts.toMatchObject({ running: 0, waiting: 1 })
+      await counts.toMatchObject({ claimed: 0, waiting: 1 })
       await queue.resume()
-      await counts.toMatchObject({ running: 1 })
+      await counts.toMatchObject({ claimed: 1, running: 0 })
       await first.close()
       expect(await queue.get(last!.id).state()).toMatchObject({ state: 'waiting', attempts: 0 })
       await using _second = await work()
-      await counts.toMatchObject({ running: 1 })
+      await counts.toMatchObject({ claimed: 1, running: 0 })
       await limiter.reset('jobs')
       await last!.result()
       expect(ran).toEqual([3, 5])

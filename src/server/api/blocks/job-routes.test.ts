@@ -144,7 +144,7 @@ test.for([
   [3, { ids: ['1', '2', '3'] }],
 ] as const)('a bulk retry keeps the order of the %i dead letters of a key', async ([length, selection]) => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
-  const mails = dure.queue<number>('mails', { perKey: { concurrency: 1 } })
+  const mails = dure.queue<number, number>('mails', { perKey: { concurrency: 1 } })
   const numbers = Array.from({ length }, (_, at) => length - at)
   await mails.addMany(numbers, { key: 'a', idempotencyKey: String })
   await mails.add(0, { key: 'b' })
