@@ -8,6 +8,7 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { readLogRows } from '../core/rows/read-pages.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
@@ -143,7 +144,7 @@ export class EventStore<State, Event> {
   async *events(stream: string, options: CallOptions = {}): AsyncIterable<StreamEvent<Event>> {
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
-    for await (const { key, value } of this.#context.store.range(rows.batchesAfter(0), options)) {
+    for await (const { key, value } of readLogRows(this.#context.store, rows.batchesAfter(0), options)) {
       const batch = readBatch(key, value)
       const first = lastOfBatch(key) - batch.length + 1
       for (const [i, { at, data }] of batch.entries()) {

@@ -25,6 +25,7 @@ import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { readLogRows } from '../../core/rows/read-pages.ts'
 import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
 
 /** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
@@ -187,7 +188,8 @@ export class StoredEventLog implements EventLog {
       do {
         rows = 0
         limit = Math.min(PAGE_ROWS, end - next)
-        for await (const { key, value } of this.#store.range(rangeFrom(topic, next), { ...options, limit })) {
+        const page = readLogRows(this.#store, rangeFrom(topic, next), { ...options, limit })
+        for await (const { key, value } of page) {
           rows++
           const events = unreadEvents(key, value)
           if (events.length > 0) yield events
