@@ -1,5 +1,5 @@
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
 import type { ClaimRequest, ClaimResult } from '../../src/ports/key-value/claim.ts'
 import type {
@@ -73,6 +73,25 @@ describe.runIf(requirePostgres())('claims and batched statements on PostgreSQL',
     })
     return cleanup.use(await postgres({ pool }).open())
   }
+
+  test('a check for expired rows that fails after close emits no warning', async () => {
+    await using cleanup = new AsyncDisposableStack()
+    const warn = cleanup.use(vi.spyOn(process, 'emitWarning'))
+    let code = '55P03'
+    const thrown = new Set<string>()
+    const own = await openObserved(cleanup, (statement) => {
+      if (!statement.text?.includes('select own_rank')) return
+      thrown.add(code)
+      throw Object.assign(new Error('refused'), { code })
+    })
+    const read = Promise.allSettled([own.get(utf8('a'))])
+    await expect.poll(() => thrown.size, { timeout: 20_000 }).toBe(1)
+    await own.close({ timeoutMs: 0 })
+    await read
+    code = 'XX000'
+    await expect.poll(() => thrown.size, { timeout: 20_000 }).toBe(2)
+    expect(warn).not.toHaveBeenCalled()
+  })
 
   test('a commit and a claim of the same tick share a transaction, in that order', async () => {
     const [, claimed] = await Promise.all([enqueue('shared', ['a', 'b']), store.claim!(claimOf('shared', 1))])

@@ -83,6 +83,13 @@ async function play(pool: TestPool, script: Script): Promise<unknown[]> {
   return seen
 }
 
+// These tests queue statements on a busy client on purpose, which pg has deprecated.
+beforeAll(() => {
+  const { noDeprecation } = process
+  Object.assign(process, { noDeprecation: true })
+  return () => void Object.assign(process, { noDeprecation })
+})
+
 for (const dialect of dialects) {
   describe.runIf(dialect.isInstalled())(`a routed client on ${dialect.name}`, { timeout: 120_000 }, () => {
     const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })

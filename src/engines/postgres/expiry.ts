@@ -97,7 +97,7 @@ export class Expiry {
       do await this.#writes.expireDue(call)
       while ((await this.#ask(null)).leftMs < -OVERDUE_MS)
     } catch (error) {
-      this.#warning.failed(error)
+      if (!this.#isClosed) this.#warning.failed(error)
     }
   }
 
