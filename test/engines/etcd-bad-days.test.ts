@@ -167,6 +167,18 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     await fresh.put(utf8('a'), one, { ifVersion: absent })
   })
 
+  test('a store that has seen a rollback still refuses etcd when the revision has caught up', async () => {
+    const cluster = await start()
+    const restore = await cluster.backUp()
+    const store = await open(cluster)
+    const { version } = await store.put(utf8('a'), one)
+    await restore()
+    await expect(store.get(utf8('a'))).rejects.toMatchObject({ code: 'wrong-cluster' })
+    const fresh = await open(cluster)
+    while ((await fresh.put(utf8('b'), one)).version <= version);
+    await expect(store.get(utf8('a'))).rejects.toMatchObject({ code: 'wrong-cluster' })
+  })
+
   test('what is compacted: a watch that is behind, an old cursor, the pages of a range', async () => {
     const cluster = await start()
     const store = await open(cluster)

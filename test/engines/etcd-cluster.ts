@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { findEtcdLeader } from '../../bench/contenders/etcd/etcd-client.ts'
@@ -153,6 +153,21 @@ export class EtcdCluster implements AsyncDisposable {
       member,
       options.token === undefined ? entry.args : this.#argsOf(member, options.token),
     )
+  }
+
+  /** Copies the data of a one-member cluster. The returned function rolls the cluster back to that copy. */
+  async backUp(): Promise<() => Promise<void>> {
+    const copyWhileDown = async (from: string, to: string) => {
+      this.kill(0)
+      await this.#members[0]!.process.exited
+      rmSync(to, { recursive: true, force: true })
+      cpSync(from, to, { recursive: true })
+      await this.restart(0)
+      await this.ready()
+    }
+    const backup = join(this.#directory, 'backup')
+    await copyWhileDown(this.#directoryOf(0), backup)
+    return () => copyWhileDown(backup, this.#directoryOf(0))
   }
 
   stop(member: number): void {

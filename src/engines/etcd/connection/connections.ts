@@ -7,7 +7,7 @@ import { decodeToken, encodeAuthenticate } from '../wire/control-messages.ts'
 import type { Header } from '../wire/header.ts'
 import { Connection } from './connection.ts'
 import { type CallResult, classifyResult, grpc } from './grpc-status.ts'
-import { type Identity, RequestFailed, readIdentity, type SendRequest } from './identity.ts'
+import { type Identity, RequestFailed, RolledBack, readIdentity, type SendRequest } from './identity.ts'
 import { toDureError } from './to-dure-error.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
@@ -43,6 +43,8 @@ export class Connections {
   #handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS
   #problem: string | undefined
   #revision = 0
+  /** Remembered, because a rollback cannot be detected again once other clients have raised the revision. */
+  #rolledBack: RolledBack | undefined
 
   constructor(options: EtcdOptions, keys: Keys) {
     this.#options = options
@@ -159,6 +161,7 @@ export class Connections {
   }
 
   async #connectToAny(): Promise<Connection> {
+    if (this.#rolledBack !== undefined) throw this.#rolledBack
     let wrong: DureError | undefined
     const problems: string[] = []
     // Use the same timeout for every member in this loop. `#handshakeTimeoutMs` doubles after each timeout, and one
@@ -176,6 +179,7 @@ export class Connections {
         this.#current = (this.#current + 1) % this.#endpoints.length
       }
     }
+    if (wrong instanceof RolledBack) this.#rolledBack = wrong
     if (wrong !== undefined) throw wrong
     throw new DureError('unavailable', `no etcd member is usable: ${problems.join('; ')}`, {
       retryable: true,

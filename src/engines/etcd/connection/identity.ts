@@ -69,7 +69,7 @@ export async function readIdentity(
     )
   }
   if (revision < known.revision) {
-    throw new DureError(
+    throw new RolledBack(
       'wrong-cluster',
       `etcd is at revision ${revision} and was at ${known.revision} before: it was rolled back to an older state; ` +
         'open a new store to use its current data',
@@ -99,6 +99,9 @@ async function writeHistory(send: SendRequest, keys: Keys): Promise<string> {
 }
 
 const describe = ({ clusterId, history }: Identity): string => `${clusterId} (history "${history}")`
+
+/** The cluster has lost writes that this store has seen. */
+export class RolledBack extends DureError {}
 
 /** The member responded with an error. */
 export class RequestFailed extends Error {
