@@ -23,6 +23,16 @@ export class EtcdAdmin {
     await this.#call('/etcdserverpb.KV/Compact', new MessageWriter(0).number(2, 1).number(1, revision))
   }
 
+  /** Raises or disarms the NOSPACE alarm. */
+  async setFull(isFull: boolean): Promise<void> {
+    // AlarmRequest { action = 1, memberID = 2, alarm = 3 }
+    const request = new MessageWriter(0)
+      .number(3, 1)
+      .number(2, 1)
+      .number(1, isFull ? 1 : 2)
+    await this.#call('/etcdserverpb.Maintenance/Alarm', request)
+  }
+
   /** Revokes every lease in the cluster, as if all had expired. */
   async revokeAllLeases(): Promise<number> {
     const ids: number[] = []

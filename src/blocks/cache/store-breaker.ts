@@ -1,7 +1,7 @@
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
-import { hasCode, isTransient } from '../core/classify-error.ts'
+import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 
@@ -11,8 +11,6 @@ const CHECKS = 4
 const LANES = 64
 /** The longest wait for a lane, as a multiple of the timeout. */
 const QUEUE_TIMEOUTS = 10
-
-const isOutage = (error: unknown): boolean => isTransient(error) || hasCode(error, 'disk')
 
 interface BreakerOptions {
   readonly where: string
@@ -83,7 +81,7 @@ export class StoreBreaker {
 
   /** Opens the breaker for an outage. Rethrows any other error, such as a missing role. */
   failed(error: unknown, timeoutMs: number): undefined {
-    if (!isOutage(error)) throw error
+    if (!isTransient(error)) throw error
     if (!this.isOpen) void detached(() => this.#openUntilRecovered(error, timeoutMs))
   }
 
@@ -96,7 +94,7 @@ export class StoreBreaker {
       `${where}: cannot ${action} the store, so values are computed without it: ${errorText(err)}`,
     )
     // Any other error also closes the breaker, so that the next caller receives it.
-    while (!closed.aborted && (await probe(timeoutMs).then(() => false, isOutage)))
+    while (!closed.aborted && (await probe(timeoutMs).then(() => false, isTransient)))
       await pause(this.#context.runtime, PROBE_INTERVAL_MS, closed)
     this.isOpen = false
     if (!closed.aborted) log.warn({ event: 'recovered', where }, `${where}: the store responds again`)

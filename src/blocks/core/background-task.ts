@@ -222,6 +222,11 @@ export class BackgroundTask {
     // normally succeeds, so the first such error is not logged.
     const isRoutine = count === 1 && (hasCode(error, 'compacted') || hasCode(error, 'snapshot-expired'))
     if (before !== undefined || isRoutine) return before
+    if (hasCode(error, 'disk')) {
+      // Unlike other outages, a full store needs an operator.
+      reportTrouble(this.#context, onTrouble, { kind: 'failed', where, error, summary: `cannot ${action}` })
+      return 'retrying'
+    }
     logOf(this.#context).warn(
       { event: 'retrying', where, err: error },
       `${where}: cannot ${action}, retrying with backoff: ${errorText(error)}`,

@@ -5,6 +5,8 @@ const TRANSIENT: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   'unavailable',
   'not-leader',
   'overloaded',
+  // A full store is an outage: work must continue once there is space again.
+  'disk',
   // These errors are transient too: they go away when the caller reads again, or opens a new session.
   'session-expired',
   'snapshot-expired',
@@ -12,7 +14,7 @@ const TRANSIENT: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   'lease-lost',
 ])
 
-/** Whether a retry may succeed without a change by the application or an operator. */
+/** Whether a retry may succeed without a change to the application or its configuration. */
 export const isTransient = (error: unknown): boolean => TRANSIENT.has(dureCodeOf(error))
 
 export const hasCode = (error: unknown, code: ErrorCode): boolean => dureCodeOf(error) === code

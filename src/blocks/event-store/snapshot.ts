@@ -2,6 +2,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { COMMIT_BYTES_MAX } from '../core/rows/commit-size.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import type { Upcasts } from './event-versions.ts'
 import { stateFromJson, stateToJson } from './state-json.ts'
@@ -51,8 +52,5 @@ export function fitsInCommit(snapshot: Operation, others: readonly Operation[]):
   for (const operation of [snapshot, ...others]) {
     sizeBytes += operation.key.length + ('value' in operation ? operation.value.length : 0)
   }
-  return sizeBytes <= limits.commitBytesMax - RESERVED_BYTES
+  return sizeBytes <= COMMIT_BYTES_MAX
 }
-
-/** Bytes of a commit's size limit that are kept free for the row that records an idempotency key. */
-const RESERVED_BYTES = 4_096

@@ -1,5 +1,6 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { isCommitTooLarge, markCommitTooLarge } from '../../ports/key-value/limits.ts'
 import type { Call } from '../core/call.ts'
 import type { Connection } from './connection/connection.ts'
 import type { Connections } from './connection/connections.ts'
@@ -134,12 +135,11 @@ export class RequestRejected extends DureError {
   readonly ended: CallResult
 
   constructor(ended: CallResult, call: Call) {
-    const { code, message, outcome, retryable } = toDureError(
-      ended,
-      call.isOutcomeUnknown ? 'unknown' : 'failed',
-    )
+    const error = toDureError(ended, call.isOutcomeUnknown ? 'unknown' : 'failed')
+    const { code, message, outcome, retryable } = error
     super(code, message, { outcome, retryable })
     this.ended = ended
+    if (isCommitTooLarge(error)) markCommitTooLarge(this)
   }
 }
 

@@ -98,7 +98,7 @@ export function checkTtl(ttlMs: number): void {
 export function checkComparedRows(count: number): void {
   if (count > limits.comparedRowsMax) {
     const advice = `at most ${limits.comparedRowsMax} are allowed; instead, compare one key that every writer of the range updates`
-    refuseArgument(`the ranges that the commit compares have ${count} rows`, advice)
+    refuseCommitSize(`the ranges that the commit compares have ${count} rows`, advice)
   }
 }
 
@@ -190,9 +190,13 @@ const sizeErrors = new WeakSet<object>()
 
 /** Like `refuseArgument`, for a commit that would be accepted if it had less in it. */
 export function refuseCommitSize(found: string, advice: string): never {
-  const error = new DureError('invalid', `${found}: ${advice}`)
+  throw markCommitTooLarge(new DureError('invalid', `${found}: ${advice}`))
+}
+
+/** Makes `isCommitTooLarge` recognize the error. Engines use it for their own, lower limits. */
+export function markCommitTooLarge(error: DureError): DureError {
   sizeErrors.add(error)
-  throw error
+  return error
 }
 
 export const isCommitTooLarge = (error: unknown): boolean =>

@@ -3,10 +3,10 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 
 /**
- * Maximum total size of the values in one commit of jobs. Keys are not counted, so it is low enough to leave room for
- * them.
+ * Maximum total size of the values in a commit that a block assembles. It leaves room for the keys within etcd's
+ * request limit of 1.5 MiB.
  */
-const COMMIT_BYTES_MAX = 1_500_000
+export const COMMIT_BYTES_MAX = 1_500_000
 
 /**
  * Returns how many jobs from the start of the list fit into one commit; the first job is always included. It assumes

@@ -1,4 +1,5 @@
 import { DureError, type Outcome } from '../../../foundation/errors.ts'
+import { markCommitTooLarge } from '../../../ports/key-value/limits.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
 /** Translates an etcd error to a `DureError`. `outcome` says whether an attempt of the call may have taken effect. */
@@ -15,10 +16,14 @@ export function toDureError({ status, message }: CallResult, outcome: Outcome = 
     )
   }
   if (/too many operations/.test(message)) {
-    return say('unsupported', 'split the commit, or raise its --max-txn-ops (128 by default)')
+    return markCommitTooLarge(
+      say('unsupported', 'split the commit, or raise its --max-txn-ops (128 by default)'),
+    )
   }
   if (/request is too large|larger than max/.test(message)) {
-    return say('unsupported', 'split the commit, or raise its --max-request-bytes (1.5 MiB by default)')
+    return markCommitTooLarge(
+      say('unsupported', 'split the commit, or raise its --max-request-bytes (1.5 MiB by default)'),
+    )
   }
   if (/not supported for learner/.test(message)) {
     return say('unavailable', 'list only voting members in endpoints, or promote this one', true)

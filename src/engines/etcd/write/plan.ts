@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { Expiry, RangeComparison, Transaction } from '../../../ports/key-value/key-value-store.ts'
+import { markCommitTooLarge } from '../../../ports/key-value/limits.ts'
 import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { HeldLease } from '../../core/held-lease.ts'
@@ -51,10 +52,8 @@ export function planOf(
   for (const range of ranges) compares.push(...comparesOfRange(range, keys))
   compares.push(...comparesOf(numbering))
   if (compares.length > OPERATIONS_MAX) {
-    throw new DureError(
-      'unsupported',
-      `the commit compares ${compares.length} keys and ranges, each row of a range included: etcd allows ${OPERATIONS_MAX}`,
-    )
+    const message = `the commit compares ${compares.length} keys and ranges, each row of a range included: etcd allows ${OPERATIONS_MAX}`
+    throw markCommitTooLarge(new DureError('unsupported', message))
   }
   const planned = operations.map((operation, i) => {
     const key = keys.toEtcdKey(

@@ -1,6 +1,7 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CommitResult, Transaction } from '../../../ports/key-value/key-value-store.ts'
+import { markCommitTooLarge } from '../../../ports/key-value/limits.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
@@ -8,7 +9,9 @@ import type { TtlLease, TtlLeases } from '../lease/ttl-leases.ts'
 import { RequestRejected, type Rpc } from '../rpc.ts'
 import {
   type Compare,
+  decodeRange,
   decodeTransaction,
+  encodeRange,
   encodeTransaction,
   type KeyValue,
   type RequestOperation,
@@ -100,12 +103,20 @@ export class Writes {
     }
   }
 
-  #execute(call: Call, plan: Plan, onceLease: TtlLease | undefined): Promise<Outcome> {
+  async #execute(call: Call, plan: Plan, onceLease: TtlLease | undefined): Promise<Outcome> {
     const { operations, idempotencyKey } = plan.transaction
     if (idempotencyKey !== undefined) return this.#commitIdempotently(call, plan, idempotencyKey, onceLease!)
     // A transaction without operations changes nothing, so it needs no deduplication.
     if (operations.length === 0) return this.#compare(call, plan)
-    return fitsGuard(plan) ? this.#commitGuarded(call, plan) : this.#commitUnguarded(call, plan)
+    if (!fitsGuard(plan)) return this.#commitUnguarded(call, plan)
+    try {
+      return await this.#commitGuarded(call, plan)
+    } catch (error) {
+      // A full etcd accepts deletes, so that space can be freed, but not the put that deduplicates them.
+      if (!isFull(error) || call.isOutcomeUnknown || operations.some(({ kind }) => kind !== 'delete'))
+        throw error
+      return this.#commitUnguarded(call, plan)
+    }
   }
 
   async #compare(call: Call, plan: Plan): Promise<CommitResult> {
@@ -132,14 +143,16 @@ export class Writes {
 
   async #commitWith(slot: Slot, call: Call, plan: Plan): Promise<Attempt> {
     const readSlot: RequestOperation = { kind: 'range', key: slot.key }
-    const answer = await this.#send(
+    const answer = await this.#sendGuarded(
       call,
       {
         compares: [isFree(slot), ...plan.compares],
         success: withGuard(plan, take(slot)),
         failure: [readSlot, ...plan.reads],
       },
-      true,
+      slot.key,
+      // If the slot is gone, so is the evidence.
+      (pair) => pair === undefined || equalBytes(pair.value, slot.number),
     )
     if (answer.succeeded) return this.#committed(answer, plan)
     const made = outcomeFromSlot(slot, answer.responses[0])
@@ -163,13 +176,18 @@ export class Writes {
   }
 
   /**
-   * Sends a transaction that is too large to also hold the deduplication comparison and put. It is therefore never
-   * retried.
+   * Sends a transaction that has no room for the deduplication comparison and put. It is therefore never retried.
    */
   async #commitUnguarded(call: Call, plan: Plan): Promise<Outcome> {
     const { compares, operations, reads } = plan
     const message = encodeTransaction({ compares, success: operations, failure: reads })
-    const body = await this.#rpc.request(call, TRANSACTION, message, { effect: true, once: true })
+    const body = await this.#rpc
+      .request(call, TRANSACTION, message, { effect: true, once: true })
+      .catch((error: unknown) => {
+        if (!isFull(error)) throw error
+        call.isOutcomeUnknown = true
+        throw call.error(error.code, error.message, { cause: error })
+      })
     const answer = this.#read(body)
     if (answer.succeeded) return this.#committed(answer, plan)
     return this.#failed(call, plan, answer.responses)
@@ -186,11 +204,10 @@ export class Writes {
     lease: TtlLease,
   ): Promise<Outcome> {
     if (!fitsGuard(plan)) {
-      throw call.error(
-        'unsupported',
+      const message =
         `a commit of ${plan.compares.length} comparisons and ${plan.operations.length} operations is deduplicated ` +
-          'by its idempotency key; on etcd such a commit may have 127 of each: split it, or omit the key',
-      )
+        'by its idempotency key; on etcd such a commit may have 127 of each: split it, or omit the key'
+      throw markCommitTooLarge(call.error('unsupported', message))
     }
     const key = this.#keys.idempotencyRecord(idempotencyKey)
     const fingerprint = fingerprintOf(plan.transaction)
@@ -206,14 +223,15 @@ export class Writes {
       // Require the idempotency record to be unchanged since it was read, so that a delayed attempt fails if another
       // request with the same key has run in the meantime.
       const isUnchanged: Compare = { target: 'mod-revision', key, equals: revision }
-      const answer = await this.#send(
+      const answer = await this.#sendGuarded(
         call,
         {
           compares: [isUnchanged, ...plan.compares],
           success: withGuard(plan, put({ committed: fingerprint, numbers: numbersOf(plan), refusals })),
           failure: [read, ...plan.reads],
         },
-        true,
+        key,
+        (pair) => (pair?.modRevision ?? 0) !== revision,
       )
       if (answer.succeeded) return this.#committed(answer, plan)
       let there = pairOf(answer.responses[0])
@@ -353,6 +371,33 @@ export class Writes {
     return 'outrun'
   }
 
+  /**
+   * Sends a write that records itself under the key `guard`. etcd applies the writes that exhaust its quota, and still
+   * answers them with an error, so the guard is read in that case. If it shows that the write may have been applied, the
+   * response is that of a resent write: a failure whose first read is the guard.
+   */
+  async #sendGuarded(
+    call: Call,
+    request: TransactionRequest,
+    guard: Uint8Array,
+    mayBeApplied: (pair: KeyValue | undefined) => boolean,
+  ): Promise<TransactionResponse> {
+    try {
+      return await this.#send(call, request, true)
+    } catch (error) {
+      if (!isFull(error)) throw error
+      call.isOutcomeUnknown = true
+      const read = decodeRange(
+        await this.#rpc.request(call, '/etcdserverpb.KV/Range', encodeRange({ key: guard })),
+      )
+      const { header, pairs } = read
+      this.#rpc.connections.checkHeader(header)
+      if (mayBeApplied(pairs[0])) return { header, succeeded: false, responses: [{ kind: 'range', ...read }] }
+      call.isOutcomeUnknown = error.outcome === 'unknown'
+      throw error
+    }
+  }
+
   async #send(call: Call, request: TransactionRequest, effect: boolean): Promise<TransactionResponse> {
     return this.#read(await this.#rpc.request(call, TRANSACTION, encodeTransaction(request), { effect }))
   }
@@ -377,6 +422,8 @@ function outcomeFromSlot(slot: Slot, response: ResponseOperation | undefined): n
   if (pair === undefined) return 'gone'
   return equalBytes(pair.value, slot.number) ? pair.modRevision : 'not'
 }
+
+const isFull = (error: unknown): error is DureError => error instanceof DureError && error.code === 'disk'
 
 const pairOf = (response: ResponseOperation | undefined): KeyValue | undefined =>
   response?.kind === 'range' ? response.pairs[0] : undefined
