@@ -47,14 +47,14 @@ test.for(sources.flatMap((source) => ['done', 'waiting'].map((state) => ({ sourc
   },
 )
 
-test('a saga, a step and a job may return the results of functions that return nothing', async () => {
+test('a saga, a step, a transaction and a job may return the results of functions that return nothing', async () => {
   const logger = recordingLogger()
   await using dure = await testDure({ logger })
   const mailAll = () => Promise.all([Promise.resolve()])
   const queue = dure.queue<boolean, unknown>('q')
   await queue.work(({ data }) => (data ? mailAll() : undefined))
   const run = await started(dure, async (steps) => ({
-    step: await steps.step('step', mailAll),
+    step: await steps.step('step', ({ key }) => dure.transact(mailAll, { idempotencyKey: key })),
     jobs: await steps.jobs('jobs', queue, [false, true]),
   }))
   expect(await run.result({ waitMs: 0 })).toEqual({ step: [null], jobs: [null, [null]] })
@@ -67,4 +67,18 @@ test('a step may return the job that it has added', async () => {
     steps.step('add', ({ key }) => dure.queue('q').add(1, { idempotencyKey: key })),
   )
   expect(await run.result({ waitMs: 0 })).toEqual({ id: 's/x/add', isDuplicate: false })
+})
+
+test('a run receives all of many concurrent messages', async () => {
+  await using dure = await testDure()
+  const numbers = Array.from({ length: 130 }, (_, n) => n)
+  const run = await started(dure, async (steps) => {
+    const received: number[] = []
+    await steps.receive('go')
+    for (const n of numbers) received.push(await steps.receive(`vote ${n}`, { sentAs: 'vote' }))
+    return received.sort((left, right) => left - right)
+  })
+  await Promise.all(numbers.map((n) => run.send('vote', n)))
+  await run.send('go')
+  expect(await run.result()).toEqual(numbers)
 })

@@ -1,4 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { resultToJson } from '../../foundation/json/to-json.ts'
 import type {
   CallOptions,
   Comparison,
@@ -36,6 +37,6 @@ export class StoredResult {
 
   /** Returns the write that stores the transaction's result. Throws `invalid` if it cannot be encoded as JSON. */
   async operation(result: unknown): Promise<Operation> {
-    return { kind: 'put', key: this.#key, value: await codec.encode({ result }), ttlMs: RETENTION_MS }
+    return { kind: 'put', key: this.#key, value: utf8(resultToJson({ result })), ttlMs: RETENTION_MS }
   }
 }

@@ -23,6 +23,7 @@ import {
   rowKey,
   type StepRecord,
 } from './saga-rows.ts'
+import { awaitUpdateTurn } from './update-turns.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
 const ATTEMPTS_MAX = 100
@@ -69,6 +70,8 @@ export async function updateSaga<Value>(
   commit: Commit = async (changes) => (await store.commit(changes, options)).committed,
 ): Promise<Value | undefined> {
   const runKey = rowKey(saga, 'run', id)
+  let endTurn: (() => void) | undefined
+  using _turn = { [Symbol.dispose]: () => endTurn?.() }
   for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
     const stored = await store.get(runKey, options)
     if (!stored.exists) return undefined
@@ -109,6 +112,7 @@ export async function updateSaga<Value>(
       { key: inbox.key, version: inbox.version },
     ]
     if (await commit({ comparisons, operations })) return value
+    endTurn ??= await awaitUpdateTurn({ store, runtime }, `${saga}/${id}`, options)
   }
   throw new DureError(
     'overloaded',
