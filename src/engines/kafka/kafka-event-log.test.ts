@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { text } from '../../foundation/bytes.ts'
 import { KafkaEventLog, type KafkaPackage } from './kafka-event-log.ts'
@@ -48,4 +51,30 @@ test('a reader continues when a topic gets more partitions', async () => {
     if (seen.length >= 3) break
   }
   expect(seen).toEqual(['of partition 0', 'of partition 1', 'of partition 2'])
+})
+
+const openLog = () => new KafkaEventLog(growing(), { brokers: ['127.0.0.1:9092'] })
+
+test('a reader does not retain the events that it has returned', async () => {
+  setFlagsFromString('--expose-gc')
+  const returned: WeakRef<object>[] = []
+  for await (const [event] of openLog().read('orders', { from: [], signal: new AbortController().signal })) {
+    if (returned.push(new WeakRef(event!)) < 20) continue
+    await setImmediate()
+    runInNewContext('gc')()
+    expect(returned[5]!.deref()).toBeUndefined()
+    break
+  }
+})
+
+test('closing the log ends its readers, and refuses appends', async () => {
+  const log = openLog()
+  const read = async () => {
+    for await (const [event] of log.read('orders', { from: [] })) {
+      await log[Symbol.asyncDispose]()
+      if (event!.partition > 5) return
+    }
+  }
+  await expect(read()).rejects.toMatchObject({ code: 'closed' })
+  await expect(log.append('orders', [])).rejects.toMatchObject({ code: 'closed' })
 })

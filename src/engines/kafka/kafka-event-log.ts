@@ -65,6 +65,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   readonly #producer: Producer
   /** Topics that are known to exist, and are not checked again. */
   readonly #known = new Set<string>()
+  #isClosed = false
 
   constructor(loaded: KafkaPackage, options: KafkaOptions) {
     this.#package = loaded
@@ -88,6 +89,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async append(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
+    this.#checkOpen()
     const outcomes = new Map<number, AppendOutcome>()
     let first = 0
     try {
@@ -170,7 +172,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   async *read(
     topic: string,
-    { from, to, signal, onGap }: ReadLogOptions,
+    { from, to, signal, onGap, onLogId }: ReadLogOptions,
   ): AsyncIterable<readonly LogEvent[]> {
     if ((await this.#waitForTopic(topic, to !== undefined, signal)) === undefined) return
     const next = [...from]
@@ -184,20 +186,27 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     // Give this reader its own connections. A broker handles a connection's requests in order, so a long-polling fetch
     // would block other requests on a shared connection.
     const consumer = new this.#package.Consumer({ ...this.#base, groupId: 'dure' })
-    const { promise: ended, resolve: end } = withResolvers<undefined>()
-    const abort = (): void => end(undefined)
+    let aborted = withResolvers<undefined>()
+    const abort = (): void => aborted.resolve(undefined)
     signal?.addEventListener('abort', abort, { once: true })
     /** The fetch request in flight to each broker, by broker id. */
     const asked = new Map<number, Promise<Fetched>>()
     let isInCallback = false
+    let knownId: string | undefined
     try {
       while (signal?.aborted !== true) {
+        this.#checkOpen()
+        // A pending promise retains the result of every race that it has entered, so each race gets a new one.
+        aborted = withResolvers<undefined>()
         const metadata = await consumer.metadata({ topics: [topic] })
+        const { id } = metadata.topics.get(topic)!
+        if (id !== knownId && !signal?.aborted) await onLogId?.(id)
+        knownId = id
         for (const [broker, led] of byLeader(metadata, topic, isWanted)) {
           if (!asked.has(broker)) asked.set(broker, this.#fetch(consumer, metadata, topic, broker, led, next))
         }
         if (asked.size === 0) return
-        const fetched = await Promise.race([ended, ...asked.values()])
+        const fetched = await Promise.race([aborted.promise, ...asked.values()])
         if (fetched === undefined) return
         asked.delete(fetched.broker)
         for (const { partition, next: after, events } of fetched.partitions) {
@@ -287,7 +296,12 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isClosed = true
     await Promise.allSettled([this.#producer.close(), this.#admin.close()])
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new DureError('closed', 'the connection to Kafka is closed')
   }
 
   /** The position in a topic that does not exist yet. */
@@ -297,6 +311,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   /** The partition count, or undefined if the topic does not exist. */
   async #partitionsOf(topic: string, forceUpdate = false): Promise<number | undefined> {
+    this.#checkOpen()
     try {
       if (!this.#known.has(topic) && !(await this.#admin.listTopics()).includes(topic)) return undefined
       this.#known.add(topic)

@@ -103,6 +103,11 @@ export interface ReadLogOptions {
    * the gap.
    */
   readonly onGap?: ((last: EventPlace) => unknown) | undefined
+  /**
+   * Called and awaited with the topic's id before the first event, and whenever the id changes. Only a log in which a
+   * topic can be recreated with new offsets has such ids.
+   */
+  readonly onLogId?: ((id: string) => unknown) | undefined
 }
 
 export interface NewEvent {
