@@ -9,8 +9,10 @@ import { recordingLogger } from '../core/testing/recording-logger.ts'
 /** A log that other programs also write to, and that compacts. */
 class ExternalLog extends ReferenceEventLog implements AsyncDisposable {
   readonly superseded = new Set<string>()
+  id = 'original'
 
   override async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
+    await options.onLogId?.(this.id)
     for await (const events of super.read(topic, options)) {
       const retained = events.filter(({ id }) => !this.superseded.has(id))
       if (retained.length > 0) yield retained
@@ -141,4 +143,50 @@ test('a truncated dead letter whose event was trimmed returns when it is replaye
     })
     await letter!.replay({ data: 'small' })
     await eventually(async () => seen, ['small'])
+  }))
+
+test('a process without the external log is warned when it publishes or starts a group', () =>
+  inVirtualTime(async ({ start, eventually, sleep }) => {
+    await start({ events: new ExternalLog() }).dure.topic('orders').publish(1)
+    await sleep(1_000)
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    await dure.topic('local').publish(1)
+    await dure.transact((tx) => tx.publish(dure.topic('orders'), 2))
+    await start({ logger }).dure.topic('orders').publish(3)
+    await start({ logger })
+      .dure.topic('orders')
+      .subscribe('group', () => {})
+    await eventually(async () => logger.events(), ['topic-split', 'topic-split', 'topic-split'])
+  }))
+
+test.for(['Kafka', 'the store'])('a group that reads from %s refuses a member with the other log', (home) =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const topics = [start({ events: new ExternalLog({ partitions: 1 }) }), start()].map(({ dure }) =>
+      dure.topic('orders'),
+    )
+    const [own, other] = home === 'Kafka' ? topics : topics.toReversed()
+    await own!.publish('own')
+    await other!.publish('other')
+    await (await own!.subscribe('group', () => {})).close()
+    await expect(other!.subscribe('group', () => {})).rejects.toThrow(`reads its events from ${home}`)
+    await (await own!.subscribe('group', () => {})).close()
+    await own!.forget('group')
+    const seen: unknown[] = []
+    await other!.subscribe('group', ({ data }) => seen.push(data))
+    await eventually(async () => seen, ['other'])
+  }),
+)
+
+test('a group reports once that its topic was recreated', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    for (const id of ['first', 'first', 'second', 'second']) {
+      const events = Object.assign(new ExternalLog(), { id })
+      await using _group = await start({ events, logger })
+        .dure.topic('orders')
+        .subscribe('group', () => {})
+      await sleep(5_000)
+    }
+    expect(logger.events()).toEqual(['topic-replaced'])
   }))

@@ -11,6 +11,7 @@ import { type Lag, lagOf } from './group/storage/lag.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { outboxDeadLetterRange, outboxTopicNames } from './outbox-dead-letters.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
+import { externalMarkerKey } from './topic-location.ts'
 
 /** Maximum number of active members in a group. Additional members are assigned no keys, and stand by. */
 export const ACTIVE_MEMBERS_MAX = SLOTS
@@ -62,8 +63,8 @@ export async function topicNames(
 
 /**
  * Whether a topic's events are in Kafka, as detected by a process that uses only the store's built-in log. There are
- * two signs: a consumer group's offsets lie outside the built-in log, or the outbox relay has forwarded events for the
- * topic.
+ * two signs: a consumer group's offsets lie outside the built-in log, or that log is empty and the outbox relay or
+ * another process has used the topic in Kafka.
  */
 export async function isInExternalLog(
   store: KeyValueStore,
@@ -82,10 +83,12 @@ export async function isInExternalLog(
     }
     return false
   }
-  const wasOnlyRelayed = async (): Promise<boolean> =>
-    (await store.get(utf8(`+outbox\0${topic}`), options)).exists &&
-    (await log.extent(topic, options)).end[0] === 0
-  return (await Promise.all([hasForeignOffsets(), wasOnlyRelayed()].map(falseIfForbidden))).includes(true)
+  const isOnlyMarked = async (key: Uint8Array): Promise<boolean> =>
+    (await store.get(key, options)).exists && (await log.extent(topic, options)).end[0] === 0
+  const markers = [utf8(`+outbox\0${topic}`), externalMarkerKey(topic)]
+  return (
+    await Promise.all([hasForeignOffsets(), ...markers.map(isOnlyMarked)].map(falseIfForbidden))
+  ).includes(true)
 }
 
 /**

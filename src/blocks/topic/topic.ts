@@ -49,8 +49,10 @@ import { Publisher, type PublishOptions } from './publisher.ts'
 import { removeTopic } from './remove-topic.ts'
 import { Retention } from './retention.ts'
 import { warnOfRetentionConflict } from './retention-conflict.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { type SubscribeOptions, subscribeNames } from './subscribe-options.ts'
 import type { TopicContext } from './topic-context.ts'
+import { checkGroupLocation, compareLocation } from './topic-location.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
 export interface TopicOptions<Data> {
@@ -173,7 +175,7 @@ export class Topic<Data> {
   publish(data: Data, options: PublishOptions & JoinOptions): Promise<void>
   /**
    * Publishes an event, and resolves when it is durable. `data` is serialized at the call, so the caller may reuse it.
-   * Pass the returned `cursor` to `read` to continue after the event.
+   * Pass the returned `cursor` to `read` to continue after the event. On Kafka it covers only the event's partition.
    */
   publish(data: Data, options?: PublishOptions): Promise<{ readonly cursor: string }>
   /** Publishes inside `tx` if it is defined. Otherwise publishes directly, and returns the cursor. */
@@ -235,8 +237,12 @@ export class Topic<Data> {
     await subscribing.run(async () => {
       const extent = await context.log.extent(this.name)
       const rows = new GroupRows(this.name, group)
-      const isNew = await createGroup(context.store, rows, from === 'start' ? extent.start : extent.end)
-      if (!isNew) await checkWriteAccess(context, [rows.accessProbe])
+      const isExternal = !(context.log instanceof StoredEventLog)
+      const start = from === 'start' ? extent.start : extent.end
+      const isNew = await createGroup(context.store, rows, start, isExternal)
+      if (!isNew)
+        await Promise.all([checkWriteAccess(context, [rows.accessProbe]), checkGroupLocation(context, rows)])
+      if (isNew || isExternal) compareLocation(context, this.name)
     })
     this.#checkRetention()
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
@@ -387,6 +393,7 @@ export class Topic<Data> {
 
   async #createEvent(data: Data): Promise<NewEvent> {
     warnIfReserved(this.#context, this.name)
+    compareLocation(this.#context, this.name)
     this.#checkRetention()
     const { schema } = this.#codec
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)

@@ -124,7 +124,11 @@ describe.each([1, 3])('with %i partitions', (partitions) => {
       await processes.sleep(70_000)
       expect(seen).toEqual({ bad: upTo(100), [NEIGHBOR]: upTo(400) })
       const left = await collect(second.dure.store.range(rows.progress))
-      expect(left.map(({ key }) => text(key)).filter((key) => !key.includes('position'))).toEqual([])
+      expect(
+        left
+          .map(({ key }) => text(key))
+          .filter((key) => key !== text(rows.logId) && !key.includes('position')),
+      ).toEqual([])
     }))
 
   test(

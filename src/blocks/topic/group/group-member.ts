@@ -11,6 +11,7 @@ import { asHandler, type Closable, type CloseOptions, closable } from '../../cor
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { TopicContext } from '../topic-context.ts'
+import { recordLogId } from '../topic-location.ts'
 import { Delivery, type DeliveryOptions, type HandlerOptions } from './delivery.ts'
 import { DRAIN_MS } from './drain.ts'
 import { EventBuffer } from './event-buffer.ts'
@@ -121,6 +122,7 @@ export class GroupMember<Data> implements Closable {
       buffer: this.#buffer,
       readyKeysMax: this.#limits.readyKeys,
       readyKeys: () => this.#scheduler.readyCount,
+      onLogId: (id) => recordLogId(context, rows, id),
       advanced: () => this.#committer.advanced(),
     })
     this.#session = this.#sessions.acquire()

@@ -24,6 +24,7 @@ interface ReaderDependencies {
    * skipping the events of other members.
    */
   readonly advanced: () => void
+  readonly onLogId: (id: string) => Promise<void>
   /** Called when events were removed before the group handled them. */
   readonly compacted: (error: unknown) => void
 }
@@ -132,7 +133,7 @@ export class GroupReader {
   }
 
   async #readFrom(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
-    const { topic, slots, buffer, advanced } = this.#dependencies
+    const { topic, slots, buffer, advanced, onLogId } = this.#dependencies
     let next = from
     const advance = (): void => {
       for (const slot of slots.values()) slot.advanceTo(next)
@@ -142,7 +143,7 @@ export class GroupReader {
       next = after(next, last)
       if (!signal.aborted) advance()
     }
-    for await (const events of this.#context.log.read(topic, { from, signal, onGap })) {
+    for await (const events of this.#context.log.read(topic, { from, signal, onGap, onLogId })) {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))

@@ -62,6 +62,7 @@ test('the dead letters of a group are listed, retried with other data, and disca
 test.for([
   ['offsets in several partitions', new GroupRows('orders', 'bank').position(0), '0.0.0'],
   ['offsets beyond the stored events', new GroupRows('orders', 'bank').position(0), '7'],
+  ['direct publishers', utf8('+published\0orders\0'), ''],
   ['relayed events', utf8('+outbox\0orders'), '1'],
 ] as const)('a topic with %s is in Kafka, so the store takes no event for it', async ([, key, value]) => {
   await using dure = await testDure()

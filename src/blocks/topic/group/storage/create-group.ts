@@ -14,6 +14,7 @@ export async function createGroup(
   store: KeyValueStore,
   rows: GroupRows,
   start: LogPosition,
+  isExternal = false,
 ): Promise<boolean> {
   for (;;) {
     const existing = new Set<number>()
@@ -25,6 +26,7 @@ export async function createGroup(
       comparisons: keys.map((key) => ({ key, version: absent })),
       operations: [
         ...keys.map((key) => ({ kind: 'put', key, value: utf8(positionToText(start)) }) as const),
+        ...(isExternal ? [{ kind: 'put', key: rows.logId, value: utf8('') } as const] : []),
         // A deleted group with the same name may have left checkpoints behind.
         ...missing.map((slot) => ({ kind: 'delete', key: rows.checkpoint(slot) }) as const),
       ],

@@ -80,6 +80,11 @@ export class GroupRows {
     return this.#key('progress', 'checkpoint', twoDigits(slot))
   }
 
+  /** The key of a row that exists if the offsets belong to an external log. It holds the topic's id there, once known. */
+  get logId(): Uint8Array {
+    return this.#key('progress', 'log')
+  }
+
   get checkpoints(): KeyRange {
     return prefixRange(this.#key('progress', 'checkpoint', ''))
   }

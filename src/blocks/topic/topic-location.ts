@@ -1,0 +1,77 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { EventLog } from '../../ports/event-log/event-log.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { logOf } from '../core/monitor.ts'
+import type { GroupRows } from './group/storage/group-rows.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
+import type { TopicContext } from './topic-context.ts'
+
+// Each process decides with its `events` option whether topics are in the store or in an external log. These checks
+// detect processes that disagree, and offsets that belong to another log.
+
+const RECHECK_MS = 60_000
+/** The marker expires, so that a topic can return to the store. */
+const MARKER_TTL_MS = 7 * 24 * 3_600_000
+const TOPICS_MAX = 10_000
+const OPEN_WITH_EVENTS = 'pass "events" to open, as the other processes do'
+
+/** Marks a topic as external. It is the row of the empty idempotency key, which is unused and open to publishers. */
+export const externalMarkerKey = (topic: string): Uint8Array => utf8(`+published\0${topic}\0`)
+
+const dueAtMsByLog = new WeakMap<EventLog, Map<string, number>>()
+
+/**
+ * Marks the topic if this process has an external log, and otherwise warns if it is marked. It runs in the background,
+ * at most once a minute.
+ */
+export function compareLocation(context: TopicContext, topic: string): void {
+  const { store, log, runtime } = context
+  const dueAtMs = dueAtMsByLog.get(log) ?? new Map<string, number>()
+  const nowMs = runtime.clock.monotonicMs()
+  if (nowMs < (dueAtMs.get(topic) ?? nowMs)) return
+  if (dueAtMs.size === TOPICS_MAX) dueAtMs.clear()
+  dueAtMsByLog.set(log, dueAtMs.set(topic, nowMs + RECHECK_MS))
+  const compare = async (): Promise<void> => {
+    const key = externalMarkerKey(topic)
+    if (!(log instanceof StoredEventLog)) await store.put(key, utf8(''), { ttlMs: MARKER_TTL_MS })
+    else if ((await store.get(key)).exists) {
+      const where = `topic ${topic}`
+      const message = `${where}: this process keeps its events in the store, and others in Kafka, so they miss each other's events: ${OPEN_WITH_EVENTS}`
+      logOf(context).warn({ event: 'topic-split', where }, message)
+    }
+  }
+  // A consumer's role does not cover the marker. After any other error, a later call repeats the check.
+  compare().catch(() => undefined)
+}
+
+/** Throws `invalid` if the offsets of an existing group count the events of another log than this process reads. */
+export async function checkGroupLocation({ store, log }: TopicContext, rows: GroupRows): Promise<void> {
+  const [marker, { value }] = await Promise.all([store.get(rows.logId), store.get(rows.position(0))])
+  const position = value === undefined ? '' : text(value)
+  // A group of an earlier release has no marker, but only an external log has several partitions.
+  const isExternal = marker.exists || /^\d+(\.\d+)+$/.test(position)
+  if (log instanceof StoredEventLog) {
+    if (isExternal) refuseArgument(`the ${rows.where} reads its events from Kafka`, OPEN_WITH_EVENTS)
+  } else if (!isExternal) {
+    const [storedEnd = 0] = (await new StoredEventLog(store).extent(rows.topic)).end
+    if (storedEnd === 0 || Number(position) > storedEnd) return
+    refuseArgument(
+      `the ${rows.where} reads its events from the store, so its offsets do not apply to Kafka`,
+      'use a new group name, or finish the stored events without "events" and then forget the group',
+    )
+  }
+}
+
+/** Records the id of the external topic that a group reads, and logs an error if it has changed. */
+export async function recordLogId(context: TopicContext, rows: GroupRows, id: string): Promise<void> {
+  const { value } = await context.store.get(rows.logId)
+  const recorded = value === undefined ? '' : text(value)
+  if (recorded === id) return
+  // The group continues, because a mirror of a topic may have the same offsets under another id.
+  if (recorded !== '') {
+    const { where } = rows
+    const message = `${where}: the Kafka topic was recreated or is on another cluster, and the group skips the events before its old offsets: to handle them, forget the group and subscribe again`
+    logOf(context).error({ event: 'topic-replaced', where }, message)
+  }
+  await context.store.put(rows.logId, utf8(id))
+}
