@@ -140,7 +140,7 @@ export class Components {
       Math.min(timeoutMs, CLOSE_TIMEOUT_MS),
     )
     // The next two steps write to the store, so they must finish before the store is closed.
-    await this.#outbox?.stopRelay()
+    await this.#outbox?.stopRelay(leftMs)
     if (timeoutMs > 0) await this.databases.flush(leftMs)
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })
     // Closing the reservations stops the timers of their background worker. It is not awaited: the store is closed, so

@@ -31,7 +31,7 @@ export class Outbox {
     this.#relay ??= relay(context, this.#session, new StoredEventLog(context.store), this.#external)
   }
 
-  async stopRelay(): Promise<void> {
-    await this.#relay?.close()
+  async stopRelay(timeoutMs: number): Promise<void> {
+    await this.#relay?.close({ timeoutMs })
   }
 }

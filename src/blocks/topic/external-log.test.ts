@@ -190,3 +190,20 @@ test('a group reports once that its topic was recreated', () =>
     }
     expect(logger.events()).toEqual(['topic-replaced'])
   }))
+
+test('close keeps its timeout while the relay waits for the log, and the event stays in the outbox', () =>
+  inVirtualTime(async ({ start, eventually, sleep, runtime }) => {
+    const events = new ExternalLog()
+    const append = vi.spyOn(events, 'append').mockImplementationOnce(async () => {
+      await sleep(15_000)
+      throw new DureError('unavailable', 'no broker')
+    })
+    const { dure } = start({ events })
+    await dure.transact((tx) => tx.publish(dure.topic('orders'), 1))
+    await eventually(async () => append.mock.calls.length, 1)
+    const startMs = runtime.clock.monotonicMs()
+    await dure.close({ timeoutMs: 1_000 })
+    expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(2_000)
+    const topic = start({ events }).dure.topic('orders')
+    await eventually(async () => (await all(topic.read({ follow: false }))).length, 1)
+  }))
