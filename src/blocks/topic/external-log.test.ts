@@ -178,6 +178,15 @@ test.for(['Kafka', 'the store'])('a group that reads from %s refuses a member wi
   }),
 )
 
+test('a group that began in the store before any event refuses a member with the external log', () =>
+  inVirtualTime(async ({ start }) => {
+    await start()
+      .dure.topic('orders')
+      .subscribe('group', () => {})
+    const topic = start({ events: new ExternalLog({ partitions: 3 }) }).dure.topic('orders')
+    await expect(topic.subscribe('group', () => {})).rejects.toThrow('reads its events from the store')
+  }))
+
 test('a group reports once that its topic was recreated', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
