@@ -147,7 +147,9 @@ test('a truncated dead letter whose event was trimmed returns when it is replaye
 
 test('a process without the external log is warned when it publishes or starts a group', () =>
   inVirtualTime(async ({ start, eventually, sleep }) => {
-    await start({ events: new ExternalLog() }).dure.topic('orders').publish(1)
+    await start({ events: new ExternalLog() })
+      .dure.topic('orders')
+      .subscribe('first', () => {})
     await sleep(1_000)
     const logger = recordingLogger()
     const { dure } = start({ logger })

@@ -2,7 +2,8 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { logOf } from '../core/monitor.ts'
-import type { GroupRows } from './group/storage/group-rows.ts'
+import { listNames } from '../core/rows/list-names.ts'
+import { GroupRows } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -34,14 +35,28 @@ export function compareLocation(context: TopicContext, topic: string): void {
   const compare = async (): Promise<void> => {
     const key = externalMarkerKey(topic)
     if (!(log instanceof StoredEventLog)) await store.put(key, utf8(''), { ttlMs: MARKER_TTL_MS })
-    else if ((await store.get(key)).exists) {
-      const where = `topic ${topic}`
-      const message = `${where}: this process keeps its events in the store, and others in Kafka, so they miss each other's events: ${OPEN_WITH_EVENTS}`
-      logOf(context).warn({ event: 'topic-split', where }, message)
-    }
+    else if ((await store.get(key)).exists) warnOfSplit(context, topic)
   }
   // A consumer's role does not cover the marker. After any other error, a later call repeats the check.
   compare().catch(() => undefined)
+}
+
+/** Warns a new stored group if the topic's first other group is external. Consumers may not read the topic's marker. */
+export async function compareWithOtherGroup(
+  context: TopicContext,
+  { topic, group }: GroupRows,
+): Promise<void> {
+  for await (const other of listNames(context.store, `+group\0${topic}\0`)) {
+    if (other === group) continue
+    if ((await context.store.get(new GroupRows(topic, other).logId)).exists) warnOfSplit(context, topic)
+    return
+  }
+}
+
+function warnOfSplit(context: TopicContext, topic: string): void {
+  const where = `topic ${topic}`
+  const message = `${where}: this process keeps its events in the store, and others in Kafka, so they miss each other's events: ${OPEN_WITH_EVENTS}`
+  logOf(context).warn({ event: 'topic-split', where }, message)
 }
 
 /** Throws `invalid` if the offsets of an existing group count the events of another log than this process reads. */

@@ -52,7 +52,7 @@ import { warnOfRetentionConflict } from './retention-conflict.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { type SubscribeOptions, subscribeNames } from './subscribe-options.ts'
 import type { TopicContext } from './topic-context.ts'
-import { checkGroupLocation, compareLocation } from './topic-location.ts'
+import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
 export interface TopicOptions<Data> {
@@ -242,7 +242,8 @@ export class Topic<Data> {
       const isNew = await createGroup(context.store, rows, start, isExternal)
       if (!isNew)
         await Promise.all([checkWriteAccess(context, [rows.accessProbe]), checkGroupLocation(context, rows)])
-      if (isNew || isExternal) compareLocation(context, this.name)
+      if (isExternal) compareLocation(context, this.name)
+      else if (isNew) await compareWithOtherGroup(context, rows)
     })
     this.#checkRetention()
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
