@@ -49,9 +49,18 @@ export function createCertificates(plan: CertificatesPlan): Created {
   return { isRenewal, names: requests.map(({ name }) => name) }
 }
 
+function readCertificate(path: string): X509Certificate {
+  const content = readFileSync(path)
+  try {
+    return new X509Certificate(content)
+  } catch (cause) {
+    throw new DureError('invalid', `${path} is not a valid certificate: restore it from a copy`, { cause })
+  }
+}
+
 function hostsIn(path: string): string[] {
   if (!existsSync(path)) return []
-  const names = new X509Certificate(readFileSync(path)).subjectAltName?.split(', ') ?? []
+  const names = readCertificate(path).subjectAltName?.split(', ') ?? []
   return names
     .map((name) => name.replace(/^(DNS|IP Address):/, ''))
     .filter((host) => !LOOPBACK.includes(host))
@@ -83,7 +92,7 @@ function readAuthority(directory: string): Issued {
     const advice = 'restore the key, or choose another directory to create a new authority'
     throw new DureError('invalid', `${directory} has an authority without its key (${path}): ${advice}`)
   }
-  const name = /^CN=(.*)$/m.exec(new X509Certificate(certificate).subject)?.[1] ?? ''
+  const name = /^CN=(.*)$/m.exec(readCertificate(join(directory, `${AUTHORITY}.crt`)).subject)?.[1] ?? ''
   return { name, certificate, key: createPrivateKey(readFileSync(path)) }
 }
 
