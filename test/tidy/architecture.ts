@@ -302,6 +302,8 @@ export const programs: readonly string[] = [
   'test/suites/run-directory.ts',
   'test/programs/quiet-logger.ts',
   'test/proof/write-runs.ts',
+  'test/soak/main.ts',
+  'test/soak/worker.ts',
   'test/suites/run-tier.ts',
   'bench/storage/storage-bench.ts',
   'vitest.config.ts',
