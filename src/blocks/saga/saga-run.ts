@@ -172,7 +172,9 @@ export class SagaRun<Result = unknown> {
       )
     }
     const tx = options?.tx
-    if (tx !== undefined) return this.#join({ identity: this.#identity, cancel: reason }, { ...options, tx })
+    const cancelledAt = this.#context.runtime.clock.wallMs()
+    if (tx !== undefined)
+      return this.#join({ identity: this.#identity, cancel: reason, cancelledAt }, { ...options, tx })
     return this.#withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
   }
 

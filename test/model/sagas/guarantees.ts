@@ -75,6 +75,10 @@ export const guarantees: Guarantees<History> = {
       }
   },
 
+  *'a sleep does not end early, even in the replay for a compensation'({ programs }) {
+    for (const { name, hasWokenEarly } of programs) if (hasWokenEarly) yield `${name} woke early`
+  },
+
   *'with an onError that holds it, a run is compensated only if it is cancelled'(history) {
     for (const { name, reply, isCancelled } of accepted(history))
       if (history.setup.parent.onError && reply.code === 'undone' && !isCancelled)

@@ -20,6 +20,8 @@ export interface Program {
   readonly run: Run
   readonly instructions: readonly Instruction[]
   hasCompletedStep: boolean
+  firstSleepMs?: number
+  hasWokenEarly?: boolean
 }
 
 /** One call of `start`. */

@@ -1,7 +1,7 @@
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Step, Steps } from '../../../src/blocks/saga/steps.ts'
-import { ignore } from '../harness/draw.ts'
+import { DAY_MS, ignore } from '../harness/draw.ts'
 import { addEffect, DEFAULT_GRACE_MS, handle } from '../harness/handler.ts'
 import type { Process } from '../harness/world.ts'
 import { handleJob } from '../jobs/handle-job.ts'
@@ -96,9 +96,14 @@ export class SagaCode {
         )
         return (await Promise.all(branches)).flat()
       }
-      case 'sleep':
-        await steps.sleep(name, world.shortened(instruction.durationMs))
+      case 'sleep': {
+        const durationMs = world.shortened(instruction.durationMs)
+        const sinceMs = (program.firstSleepMs ??= Date.now())
+        await steps.sleep(name, durationMs)
+        // Shorter sleeps are within the skew of the clocks.
+        if (durationMs > DAY_MS && Date.now() < sinceMs + DAY_MS) program.hasWokenEarly = true
         return []
+      }
       case 'receive': {
         // Only parents are sent messages.
         if (program.name !== program.run.name) return steps.sleep(name, 1).then(() => [])

@@ -71,6 +71,8 @@ export class StepScheduler {
   readonly aborted = new Map<string, StepRecord>()
   /** The steps that threw, after which the function went on to another step. */
   readonly handledFailures = new Set<string>()
+  /** If the saga has failed or was cancelled: the time after which no sleep ends. */
+  readonly stoppedAtMs: number | undefined
   #order: number
   /** Whether this run has begun or continued a step, instead of only replaying it. */
   #hasAdvanced = false
@@ -117,6 +119,10 @@ export class StepScheduler {
     })
     this.mailbox = new Mailbox(journal, () => this.nowMs())
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
+    const stoppedAt = journal.run.phase === 'undoing' ? journal.run.stoppedAt : journal.inbox.cancelledAt
+    // A step may have begun later, before its worker noticed the cancellation or by a clock that was ahead.
+    this.stoppedAtMs =
+      stoppedAt && Math.max(stoppedAt, ...[...journal.steps.values()].map(({ beganAt }) => beganAt))
   }
 
   /**

@@ -43,7 +43,8 @@ function hasSlept(
   // (whose records have no `kind`) did not record the end; such a sleep has ended if it was due before the race was
   // decided.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-  // While compensations are missing, later steps began in an earlier run, so this sleep must have ended.
-  if (scheduler.isReplayOnly) return !scheduler.hasAllCompensations || untilMs <= scheduler.nowMs()
-  return !isRacing(branch) && untilMs <= scheduler.nowMs()
+  // New code may have put this sleep before steps that need compensation.
+  const maySkip = scheduler.isReplayOnly && (scheduler.skipsAdded || kind === undefined)
+  if (maySkip && !scheduler.hasAllCompensations) return true
+  return !isRacing(branch) && untilMs <= (scheduler.stoppedAtMs ?? scheduler.nowMs())
 }

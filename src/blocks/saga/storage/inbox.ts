@@ -35,6 +35,7 @@ export interface Inbox {
   readonly keys: readonly string[]
   /** The reason, if the saga was cancelled. */
   readonly cancel?: string
+  readonly cancelledAt?: number
 }
 
 /**

@@ -15,7 +15,7 @@ import { type Commit, cancelSaga, sendMessage } from './update-saga.ts'
 
 export type Incoming = { readonly identity: string | undefined } & (
   | { readonly message: Message; readonly key: string | undefined }
-  | { readonly cancel: string }
+  | { readonly cancel: string; readonly cancelledAt?: number }
 )
 
 export const isIncomingKey = (key: Uint8Array): boolean => text(key).split('\0')[2] === 'incoming'
@@ -95,7 +95,14 @@ async function deliver(
   const target = { ...call, identity: incoming.identity }
   const isAccepted = await ('message' in incoming
     ? sendMessage(context, saga, id, incoming.message, { ...target, key: incoming.key, commit })
-    : cancelSaga(context, saga, id, incoming.cancel, target, commit))
+    : cancelSaga(
+        context,
+        saga,
+        id,
+        incoming.cancel,
+        { ...target, cancelledAt: incoming.cancelledAt },
+        commit,
+      ))
   if (!isDeleted) await commit({ comparisons: [], operations: [] })
   return isAccepted || isTaken
 }

@@ -58,6 +58,8 @@ export interface RunRecord {
   readonly order?: number | undefined
   /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */
   readonly waitsFor?: readonly string[]
+  /** In a compensation: when the function ended or was cancelled. Earlier releases do not record it. */
+  readonly stoppedAt?: number
   /** Why the saga is compensated. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined

@@ -175,21 +175,25 @@ export async function cancelSaga(
   saga: string,
   id: string,
   reason: string,
-  call?: RunCall,
+  {
+    cancelledAt = context.runtime.clock.wallMs(),
+    ...call
+  }: RunCall & { readonly cancelledAt?: number | undefined } = {},
   commit?: Commit,
 ): Promise<boolean> {
   const decide: Decide<boolean> = ({ run, inbox, isClaimed }) => {
-    const { phase, stuck, endedAt: _, ...rest } = run
+    const { phase, stuck, endedAt, ...rest } = run
     const undoing: RunRecord = {
       ...rest,
       phase: 'undoing',
+      stoppedAt: endedAt ?? cancelledAt,
       error: reason,
       scopesUndo: true,
       replayFailures: undefined,
     }
     switch (phase) {
       case 'running':
-        return [{ inbox: { ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
+        return [{ inbox: { cancelledAt, ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
       case 'stuck':
         return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]
       case 'done': {

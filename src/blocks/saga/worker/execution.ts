@@ -72,6 +72,11 @@ export class Execution implements Steps {
     return this.#scheduler.isBehind
   }
 
+  isAsleep(step: string): boolean {
+    const { journal, calls } = this.#scheduler
+    return journal.steps.get(step)?.kind === 'sleep' && calls.pendingNames.has(step)
+  }
+
   /** Resolves when the compensations of the steps in the option `replayed` are ready to run. */
   get replayed(): Promise<void> {
     return this.#scheduler.replayed

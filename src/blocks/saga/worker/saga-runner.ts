@@ -168,6 +168,7 @@ export class SagaRunner {
     await journal.writeRun({
       ...journal.run,
       phase: 'undoing',
+      stoppedAt: journal.inbox.cancelledAt ?? this.#context.runtime.clock.wallMs(),
       scopesUndo: true,
       error: errorText(error),
       errorDetails: details,
@@ -276,7 +277,7 @@ export class SagaRunner {
     if (!execution.isInLock) {
       const isAtAddedStep =
         needed.some((name) => !compensations.has(name)) &&
-        [...compensations.keys()].some((name) => !journal.steps.has(name))
+        [...compensations.keys()].some((name) => !journal.steps.has(name) || execution.isAsleep(name))
       return isAtAddedStep && !skipsAdded ? this.#replay(journal, true) : { compensations }
     }
     return {
