@@ -278,6 +278,8 @@ export class StepScheduler {
         ...(inside && { inside }),
         ...(locks.length > 0 && { locks }),
       }),
+      // Children and jobs have no deadline, even if they replace a step that was waiting for its retry.
+      ...((fields.child ?? fields.jobs) && { untilMs: fields.untilMs! }),
     }
     await this.mayBegin(call)
     if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {

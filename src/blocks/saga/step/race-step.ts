@@ -1,4 +1,6 @@
+import { DureError } from '../../../foundation/errors.ts'
 import { type Branch, frames, isRacing, type PendingCall, type Race } from '../execution/call-frame.ts'
+import { never } from '../execution/in-flight.ts'
 import { awaitedLater } from '../execution/late-awaits.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Winner } from '../steps.ts'
@@ -14,6 +16,14 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (!scheduler.journal.steps.has(name)) checkRace(name, functions)
     const existing = scheduler.register(call)
     const winner = (existing?.end as { readonly result?: string } | undefined)?.result
+    // A compensation continues, so that such a run can still be cancelled.
+    if (winner !== undefined && !Object.hasOwn(functions, winner) && !scheduler.isReplayOnly) {
+      const error = new DureError(
+        'invalid',
+        `the race ${name} no longer has its winning branch "${winner}": restore that branch, or retry from the race`,
+      )
+      return scheduler.failReplay(error, name) ? never() : Promise.reject(error)
+    }
     const race: Race = { name, winner, decidedAtMs: existing?.endedAt }
     const values = new Map(
       Object.entries(functions).map(([key, run]) => [

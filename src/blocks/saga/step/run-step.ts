@@ -8,7 +8,7 @@ import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { LOSS_CAUSES } from '../storage/journal.ts'
-import type { StepRecord } from '../storage/saga-rows.ts'
+import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { checkStep, compensationOf } from './check-steps.ts'
 
 /** Implements `steps.step`: returns the recorded result, or attempts the handler until the step has ended. */
@@ -25,6 +25,14 @@ export function runStep<Result>(
       checkStep(scheduler.context, name, run, provided)
     const undo = wrapUndo(scheduler, name, options.undo)
     const existing = scheduler.register(call, compensationOf({ ...options, undo }))
+    if (undo !== undefined && existing?.end !== undefined && existing.undo === undefined) {
+      const problem = `the step ${name} had ended in a run before it got an undo, so a compensation of that run skips it`
+      scheduler.calls.warnOnce(
+        'step-skipped',
+        name,
+        `${problem}: to cover such runs, put the undo on a new step`,
+      )
+    }
     if (existing?.isConfirmed && !scheduler.isReplayOnly) {
       // The previous worker died before the function got this result, so other steps may have returned first.
       const ranked = scheduler.completions.ranked(call, { ...existing, isConfirmed: undefined })
@@ -34,7 +42,8 @@ export function runStep<Result>(
     if (existing?.end !== undefined) return scheduler.result(call, existing, options.schema)
     let record = await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
     while (record.end === undefined) {
-      if (record.untilMs !== undefined) await scheduler.until(call, record, 'retry')
+      // Earlier code may have waited for a message under this name.
+      if ((record.untilMs ?? NEVER) < NEVER) await scheduler.until(call, record, 'retry')
       await scheduler.mayBegin(call)
       const isFirst = existing === undefined && record.failures === undefined
       record = await scheduler.inFlight.track(() =>
