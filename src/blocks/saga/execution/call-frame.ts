@@ -55,6 +55,8 @@ export interface PendingCall {
   isRunning: boolean
   /** Whether the step has ended, and its result is being decoded. */
   isDecoding?: boolean
+  /** Whether a race that began later has this call as a branch. */
+  isShared?: boolean
 }
 
 export const frames = new AsyncLocalStorage<CallFrame>()

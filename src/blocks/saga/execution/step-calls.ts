@@ -38,6 +38,7 @@ export class StepCalls {
   #interruption: { readonly reason: unknown; rejections: number } | undefined
   #endLateAwaits: (() => void) | undefined
   #hasEnded = false
+  #hasReturned = false
 
   constructor(context: BlockContext, saga: string, lockEvents: LockEvents) {
     this.#context = context
@@ -79,6 +80,7 @@ export class StepCalls {
     promise.catch(awaitedLater)
     this.#byPromise.set(promise, call)
     this.#pending.add(call)
+    if (this.#hasReturned) this.#warnOfAbandoned(call)
     const running = frame.handler?.isCompensation
       ? Promise.reject(insideCompensation(name, frame.handler.step))
       : run(call)
@@ -145,6 +147,21 @@ export class StepCalls {
       )
     }
     throw interrupted(name, interruption.reason)
+  }
+
+  /** Warns of the calls that a function which has returned leaves behind, except for the shared deadlines of races. */
+  returned(isSleep: (step: string) => boolean): void {
+    this.#hasReturned = true
+    for (const call of this.#pending) if (!(call.isShared && isSleep(call.name))) this.#warnOfAbandoned(call)
+  }
+
+  #warnOfAbandoned({ name, frame }: PendingCall): void {
+    if (name === 'continueAsNew' || hasLost(frame.branch)) return
+    logOf(this.#context).warnOnce(
+      { event: 'step-abandoned', where: this.#where, step: name },
+      `${this.#where}: the function ended before the step ${name}, so that step's result is lost and the code after it never runs: await it (forEach does not), or call it inside steps.race`,
+      `step-abandoned ${this.#where}`,
+    )
   }
 
   /** Ends this run of the saga function. Step calls that are still pending will neither resolve nor reject. */

@@ -58,6 +58,7 @@ function runBranch(
     // This branch just returns the promise of a step that was started outside the branch, such as a sleep that several
     // races share as their deadline. Wait for that step, and use its end time as this branch's finish time.
     branches.forget(branch)
+    earlier.isShared = true
     await Promise.allSettled([returned])
     const record = scheduler.journal.steps.get(earlier.name)
     if (record !== undefined)

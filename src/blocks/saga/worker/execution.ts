@@ -62,6 +62,8 @@ export class Execution implements Steps {
     this.#scheduler.timeline.close()
     if (outcome.kind === 'threw' && !this.#scheduler.isReplayOnly)
       await this.#scheduler.calls.interrupt(outcome.error)
+    if (outcome.kind === 'returned' && !this.#scheduler.isReplayOnly)
+      this.#scheduler.calls.returned((step) => this.isAsleep(step))
     this.#scheduler.calls.end()
     if (outcome.kind !== 'returned' || this.#continuation === undefined) return outcome
     return { kind: 'returned', result: this.#continuation }

@@ -1,0 +1,148 @@
+import { expect, test } from 'vitest'
+import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
+import type { Step, Steps } from '../../src/entries/index.ts'
+import { type TestDure, testDure } from '../../src/entries/testing.ts'
+
+const MINUTE = 60_000
+const bug = (): never => {
+  throw new Error('a bug')
+}
+
+async function started(body: (steps: Steps, dure: TestDure) => unknown) {
+  const logger = recordingLogger()
+  const dure = await testDure({ logger })
+  const saga = dure.saga('s', (steps) => body(steps, dure))
+  const worker = await saga.work()
+  const run = await saga.start(null, { id: 'x' })
+  await dure.advance(1_000)
+  return { dure, logger, saga, worker, run, [Symbol.asyncDispose]: () => dure.close() }
+}
+
+test.for([
+  { afterMs: 0, inTransaction: false, expected: 0 },
+  { afterMs: 0, inTransaction: true, expected: 0 },
+  { afterMs: 2 * MINUTE, inTransaction: false, expected: 50 },
+])('timers stop when a run is cancelled: %o', async ({ afterMs, inTransaction, expected }) => {
+  const fees: number[] = []
+  await using app = await started(async (steps) => {
+    let fee = 0
+    await steps.step('pay', () => {}, { undo: () => fees.push(fee) === 1 && bug() })
+    await steps.sleep('cooling-off period', MINUTE)
+    fee = 50
+    await steps.receive('delivery')
+  })
+  const { dure, run } = app
+  await app.worker.close()
+  await dure.advance(afterMs)
+  await (inTransaction ? dure.transact((tx) => run.cancel('no', { tx })) : run.cancel())
+  await dure.advance(2 * MINUTE)
+  await app.saga.work()
+  await dure.advance(MINUTE)
+  expect(fees).toEqual([expected, expected])
+})
+
+test.for([true, false])('timers stop when the function ends (throws: %s)', async (throws) => {
+  const seen = new Set<boolean>()
+  await using app = await started(async (steps) => {
+    let isLate = false
+    void steps.sleep('deadline', MINUTE).then(() => (isLate = true))
+    const undo = ({ attempt }: Step) => seen.add(isLate) && attempt < 12 && bug()
+    await steps.step('pay', () => {}, { undo })
+    if (throws) bug()
+  })
+  await app.dure.advance(2 * MINUTE)
+  await app.run.cancel()
+  await app.dure.advance(15 * MINUTE)
+  expect([...seen]).toEqual([false])
+})
+
+test('a compensation gets past a sleep that new code has put before its step', async () => {
+  let isNew = false
+  await using app = await started(async (steps) => {
+    if (isNew) await steps.sleep('added', 60 * MINUTE)
+    await steps.step('pay', () => {}, { undo: () => {} })
+    await steps.sleep('wait', MINUTE)
+  })
+  isNew = true
+  await app.dure.advance(2 * MINUTE)
+  await app.run.cancel()
+  await app.dure.advance(MINUTE)
+  expect(await app.run.state()).toMatchObject({ state: 'undone' })
+})
+
+const waits: Record<string, (steps: Steps, dure: TestDure) => Promise<unknown>> = {
+  'a sleep': (steps) => steps.sleep('wait', MINUTE),
+  'a message': (steps) => steps.receive('wait'),
+  jobs: (steps, dure) => steps.jobs('wait', dure.queue('q'), [1]),
+  'other code': (_, dure) => dure.sleep(100),
+}
+
+test.for(Object.keys(waits))('a function that returns while a callback awaits %s is logged', async (name) => {
+  await using app = await started((steps, dure) => {
+    void waits[name]!(steps, dure).then(() => steps.step('mail', bug))
+  })
+  expect(app.logger.events()).toEqual(['step-abandoned'])
+})
+
+test('the losers of a race, including a shared deadline, are not logged', async () => {
+  await using app = await started(async (steps) => {
+    const deadline = steps.sleep('deadline', MINUTE)
+    await steps.race('first', {
+      a: () => deadline,
+      b: () => steps.receive('b'),
+      c: () => steps.sleep('c', 5),
+    })
+    await steps.sleep('replay', 5)
+  })
+  expect([(await app.run.state())?.state, app.logger.events()]).toEqual(['done', []])
+})
+
+test('a run waits for code that has the branch which won its race', async () => {
+  let branch = 'paid'
+  await using app = await started(async (steps) => {
+    const { name } = await steps.race('answer', { [branch]: () => 1, late: () => steps.receive('late') })
+    await steps.sleep('wait', MINUTE)
+    return name === branch
+  })
+  branch = 'payment'
+  await app.dure.advance(5 * MINUTE)
+  expect(await app.run.state()).toMatchObject({ state: 'stuck', error: expect.stringContaining('"paid"') })
+  branch = 'paid'
+  await app.dure.advance(5 * MINUTE)
+  expect(await app.run.result()).toBe(true)
+})
+
+test.for([
+  ['failing', 'jobs'],
+  ['failing', 'child'],
+  ['receive', 'step'],
+] as const)('an unfinished step may change from %s to %s', async ([before, after]) => {
+  let kind: typeof before | typeof after = before
+  const child = (dure: TestDure) => dure.saga('child', (steps) => steps.sleep('wait', MINUTE))
+  await using app = await started((steps, dure) =>
+    ({
+      failing: () => steps.step('a', bug, { backoffMs: MINUTE }),
+      receive: () => steps.receive('a'),
+      step: () => steps.step('a', () => {}),
+      jobs: () => steps.jobs('a', dure.queue('q'), [1], { delayMs: MINUTE }),
+      child: () => steps.call('a', child(dure), null),
+    })[kind](),
+  )
+  kind = after
+  await child(app.dure).work()
+  await app.dure.queue('q').work(() => {})
+  await app.run.send('wake')
+  await app.dure.advance(5 * MINUTE)
+  expect(await app.run.state()).toMatchObject({ state: 'done' })
+})
+
+test('an undo that was added after its step had ended is logged', async () => {
+  let options = {}
+  await using app = await started(async (steps) => {
+    await steps.step('pay', () => {}, options)
+    await steps.sleep('wait', MINUTE)
+  })
+  options = { undo: bug }
+  await app.dure.advance(MINUTE)
+  expect(app.logger.events()).toEqual(['step-skipped'])
+})
