@@ -378,15 +378,23 @@ test.for(['function', 'step', 'job', 'child'] as const)(
   },
 )
 
+const hasClass = (error: unknown): boolean => error instanceof Rejected
+
 test.for([
   { warns: true, onError: (error: unknown) => (error instanceof Rejected ? 'undo' : 'stuck') },
-  { warns: false, onError: (error: unknown) => (error instanceof RangeError ? 'undo' : 'stuck') },
-] as const)('onError is told if it tests the class of a stored error: $warns', async ({ warns, onError }) => {
-  const logger = recordingLogger()
-  await using dure = await testDure({ logger })
-  await held(dure, (steps) => steps.step('a', () => Promise.reject(new Rejected('empty')), once), { onError })
-  expect(logger.events().includes('type-changed')).toBe(warns)
-})
+  { warns: true, onError: (error: unknown) => (hasClass(error) ? 'undo' : 'stuck') },
+  { warns: false, onError: () => 'stuck' as const },
+] as const)(
+  'an onError that takes the error is warned of its lost class: $warns',
+  async ({ warns, onError }) => {
+    const logger = recordingLogger()
+    await using dure = await testDure({ logger })
+    await held(dure, (steps) => steps.step('a', () => Promise.reject(new Rejected('empty')), once), {
+      onError,
+    })
+    expect(logger.events().includes('type-changed')).toBe(warns)
+  },
+)
 
 test('a failing undo is stuck before its idempotency key expires', async () => {
   await using dure = await open()

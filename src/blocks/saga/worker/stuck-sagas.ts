@@ -88,7 +88,7 @@ export class StuckSagas {
     const { saga, id } = journal.claimed
     let reason = errorText(error)
     try {
-      this.#warnOfClassTest(error)
+      this.#warnOfLostClass(error)
       const action = (await this.#definition.onError?.(error)) ?? 'undo'
       if (action === 'undo') return false
       if (action !== 'stuck') reason += ` (onError returned ${described(action)}: return 'stuck' or 'undo')`
@@ -114,19 +114,16 @@ export class StuckSagas {
     return false
   }
 
-  /** `instanceof` cannot be intercepted, so only the source of `onError` shows a test that can never match. */
-  #warnOfClassTest(error: unknown): void {
-    const source = String(this.#definition.onError)
-    if (!isStepFailure(error) || /\.name\b/.test(source)) return
-    const tested = [...source.matchAll(/instanceof (?:[\w$]+\.)*([\w$]+)/g)].map(([, name]) => name)
+  /** Warns once of each class that `onError` cannot test for, as for a result that loses its class. */
+  #warnOfLostClass(error: unknown): void {
+    if (!this.#definition.onError?.length || !isStepFailure(error)) return
     const where = `saga ${this.#definition.name}`
     for (let { cause } = errorDetails(error); cause !== undefined; cause = cause.cause) {
       const { name } = cause
-      if (name === 'Error' || name === 'DureError' || !tested.includes(name)) continue
+      if (name === 'Error' || name === 'DureError') continue
       logOf(this.#context).warnOnce(
         { event: 'type-changed', where },
-        `${where}: onError tests instanceof ${name}, but a step's error is stored without its class: look for the name "${name}" in the chain of error.cause`,
-        `type-changed ${where} ${name}`,
+        `${where}: onError gets a step's ${name} as a stored copy, which instanceof does not match: to recognize it, look for the name "${name}" in the chain of error.cause`,
       )
     }
   }
