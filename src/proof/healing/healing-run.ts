@@ -16,6 +16,8 @@ const DETECTION_MS = 3_000 + DEAD_AFTER_MS
 const HEALING_MS_MAX = 90_000
 const POLL_MS = 500
 const FLAPS = 3
+/** Longer than any election timeout. */
+const SLOW_SYNC_MS = { min: 800, max: 1_200 } as const
 /** Tombstones expire soon, so that a node can return later than that. */
 const storage = { forgetAfterMs: 3_000, compareIntervalMs: 8_000 } as const
 /** Fewer heartbeats make a seed cheaper. */
@@ -66,6 +68,16 @@ export class HealingRun {
       if (death === flapsBefore) await this.#survive(() => this.#flap())
       await this.#survive(() => this.#die())
     }
+    await this.#survive(() => this.#electOnSlowDisks())
+  }
+
+  async #electOnSlowDisks(): Promise<void> {
+    const disks = this.#live.map(({ nodeId }) => this.#world.member(nodeId)!.disk)
+    this.#note('all disks are slow')
+    for (const disk of disks) disk.setFaults({ syncLatencyMs: SLOW_SYNC_MS })
+    await this.#restartLeader()
+    await this.#until(() => (this.#leader === undefined ? 'no leader is elected' : undefined))
+    for (const disk of disks) disk.setFaults(this.#world.faults.disk)
   }
 
   /** The nodes stay away until their replicas are rebuilt, keys are deleted, and the tombstones are old. */
@@ -100,8 +112,12 @@ export class HealingRun {
 
   async #perhapsRestartLeader(): Promise<void> {
     await this.#sleepBetween(DETECTION_MS - 500, DETECTION_MS + 1_500)
-    const leader = this.#live.find(({ status }) => status.state === 'leader')
-    if (leader === undefined || this.#pick([true, false])) return
+    if (this.#pick([false, true])) await this.#restartLeader()
+  }
+
+  async #restartLeader(): Promise<void> {
+    const leader = this.#leader
+    if (leader === undefined) return
     const bringBack = await this.#fail([leader.nodeId], 'crashes')
     await bringBack()
   }
@@ -164,7 +180,7 @@ export class HealingRun {
       if (this.#world.nowMs > deadlineMs)
         throw new BrokenInvariant(
           'redundancy is restored',
-          [this.#missingRedundancy(), this.#unfinishedWork()].filter(Boolean).join('; '),
+          [...new Set([this.#missingRedundancy(), obstacle()])].filter(Boolean).join('; '),
         )
       await sleep(this.#operator.runtime, POLL_MS)
     }
@@ -208,6 +224,10 @@ export class HealingRun {
 
   get #live(): readonly EmbeddedNode[] {
     return this.#operator.nodes.running.filter(({ nodeId }) => !this.load.absent.includes(nodeId))
+  }
+
+  get #leader(): EmbeddedNode | undefined {
+    return this.#live.find(({ status }) => status.state === 'leader')
   }
 
   #anyNode(): number {

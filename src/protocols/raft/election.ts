@@ -34,6 +34,8 @@ export class Election {
   readonly #outcome: ElectionOutcome
   /** The votes of the current campaign. Only a voter's first response counts. */
   readonly #votes = new Map<NodeId, boolean>()
+  /** The votes of a candidacy that timed out, while its node is a pre-candidate. Late votes can still complete them. */
+  #unfinishedVotes: Map<NodeId, boolean> | undefined
   #deadlineMs = 0
   /**
    * Used when terms are assigned externally (`RaftConfig.appointed`): whether this node has won the pre-vote and is
@@ -158,6 +160,7 @@ export class Election {
   onVoteRequest(request: VoteRequest): void {
     const core = this.#core
     if (request.preVote) {
+      if (core.persistence.isSyncingVote) return
       const granted =
         request.term > core.term &&
         (request.transfer || !this.#hasRecentLeader()) &&
@@ -204,6 +207,7 @@ export class Election {
 
   onVoteResponse(response: VoteResponse): void {
     const core = this.#core
+    if (!response.preVote && core.role === 'pre-candidate') return this.#countLateVote(response)
     if (response.preVote) {
       if (core.role !== 'pre-candidate') return
       // Ignore a grant from an earlier campaign. A granted pre-vote echoes the term that was requested, which is our
@@ -211,6 +215,17 @@ export class Election {
       if (response.granted && response.term !== core.term + 1) return
     } else if (core.role !== 'candidate' || response.term !== core.term) return
     this.#countVotes(response.from, response.granted)
+  }
+
+  #countLateVote({ from, term, granted }: VoteResponse): void {
+    const core = this.#core
+    const votes = this.#unfinishedVotes
+    if (votes === undefined || term !== core.term || votes.has(from)) return
+    votes.set(from, granted)
+    if (jointVoteResult(core.membership, (id) => votes.get(id), core.config.appointed?.toElect) !== 'won')
+      return
+    this.#wantsTerm = false
+    this.#outcome.becomeLeader()
   }
 
   #respond(
@@ -267,10 +282,14 @@ export class Election {
 
   #campaignBefore(): void {
     const core = this.#core
+    // A new term would void the vote. If syncs take longer than the timeout, no election would ever finish.
+    if (core.persistence.isSyncingVote) return
     if (core.isSingleVoter) {
       this.#campaign(false)
       return
     }
+    if (core.role !== 'pre-candidate')
+      this.#unfinishedVotes = core.role === 'candidate' ? new Map(this.#votes) : undefined
     core.role = 'pre-candidate'
     this.#suspicion = undefined
     core.leader = undefined

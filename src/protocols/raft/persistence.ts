@@ -56,6 +56,7 @@ export class Persistence {
   /** The sequence number of the last disk write (`persist` effect) that changed the term or vote. */
   #hardStateSequence = 0
   #persistedSequence = 0
+  #persistedAtMs = 0
   /** The index of the first log entry that has not been sent to the host for writing yet. */
   #unsentFrom: number
   #durableIndex: number
@@ -82,10 +83,18 @@ export class Persistence {
     return this.#pending[0]?.sinceMs
   }
 
-  /** Whether a write has been pending for longer than `durableProgressTimeoutMs`. */
+  /** Whether a write is pending, and none has completed for `durableProgressTimeoutMs`. */
   get isHung(): boolean {
     const since = this.waitingSinceMs
-    return since !== undefined && this.#core.nowMs - since >= this.#core.config.durableProgressTimeoutMs
+    const { nowMs, config } = this.#core
+    return (
+      since !== undefined && nowMs - Math.max(since, this.#persistedAtMs) >= config.durableProgressTimeoutMs
+    )
+  }
+
+  /** Whether this node has cast a vote that is not durable yet, and so has not been counted. */
+  get isSyncingVote(): boolean {
+    return this.#vote !== undefined && this.#persistedSequence < this.#hardStateSequence
   }
 
   /** Records that the log entries from `index` on are new, replacing any earlier ones, and must be written to disk. */
@@ -151,6 +160,7 @@ export class Persistence {
     for (const pending of this.#pending) {
       if (pending.sequence > sequence) break
       count++
+      this.#persistedAtMs = this.#core.nowMs
       this.#persistedSequence = pending.sequence
       // Advance the durable index only if the synced entry is still in our log. An entry that was overwritten meanwhile
       // is gone or has a different term, and the same index and term always identify the same entry.

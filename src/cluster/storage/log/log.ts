@@ -36,7 +36,7 @@ export interface Log {
   append(record: LogRecord, done: () => void): void
   /** The total size of the retained segments. */
   readonly sizeBytes: number
-  /** When the oldest unsynced record was appended; undefined if there is none. */
+  /** When the write in flight began, or else when the oldest unsynced record was appended; undefined if there is none. */
   readonly waitingSinceMs: number | undefined
   /** How long the last batch took to write and sync. */
   readonly lastSyncMs: number

@@ -165,9 +165,9 @@ export class SegmentedLog implements Log {
     this.#gathering = this.#writing
     this.#writing = batch
     this.#gatheringDone = []
-    this.#writingSinceMs = this.#gatheringSinceMs
     this.#gatheringSinceMs = undefined
     const beganMs = this.#options.clock.monotonicMs()
+    this.#writingSinceMs = beganMs
     this.#isWriting = true
     active.file.writeSynced(offset, batch.bytes.subarray(from, end), (error) => {
       if (error !== undefined) return this.#abort(`cannot write to the log, ${active.file.path}`, error)

@@ -40,6 +40,22 @@ test('a delayed vote does not count in a later term', () => {
   expect(solo.raft.role).toBe('candidate')
 })
 
+test('votes that arrive after the timeout elect the candidate, but only once', () => {
+  const solo = candidate()
+  vote(solo, 2, 1, false)
+  solo.tick(600)
+  vote(solo, 4, 2, true)
+  vote(solo, 2, 1, false)
+  vote(solo, 5, 0, false)
+  expect(solo.raft.role).toBe('pre-candidate')
+  vote(solo, 3, 1, false)
+  expect(solo.raft).toMatchObject({ role: 'leader', term: 1 })
+
+  for (let i = 0; i < 100; i++) solo.tick(20)
+  for (const voter of [2, 3, 4, 5]) vote(solo, voter, 1, false)
+  expect(solo.raft).toMatchObject({ role: 'pre-candidate', term: 1 })
+})
+
 test('a pre-vote does not count as a vote, nor one for another term', () => {
   const solo = candidate()
   vote(solo, 2, 1, true)

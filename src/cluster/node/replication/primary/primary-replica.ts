@@ -39,6 +39,10 @@ const LAG_ENTRIES_MAX = 1_000
 const LAG_POLLS_MAX = 4
 /** A former primary that finds no votes for this many polls records that the keyspace has no primary. */
 const VACANT_POLLS_MIN = 8
+/** An election takes two log syncs in a row and a commit at most two, and each may wait for a sync in flight. */
+const SYNCS_PER_STEP = 4
+/** Bounds the effect of one exceptionally long sync. */
+const SYNC_MS_MAX = 2_500
 
 export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly options: NodeOptions
@@ -123,6 +127,7 @@ export class PrimaryReplica {
   /** On the primary: the highest acknowledged index at each recent poll, oldest first. */
   #acknowledged: readonly number[] = []
   #vacantPolls = 0
+  #epochChangedMs = Number.NEGATIVE_INFINITY
   readonly #awaited: AwaitedWrites
 
   constructor(
@@ -213,6 +218,8 @@ export class PrimaryReplica {
    * changed.
    */
   follow(row: PlacementRow): void {
+    if (row.placement.epoch !== this.#row.placement.epoch)
+      this.#epochChangedMs = this.#dependencies.runtime.clock.monotonicMs()
     this.#row = row
     if (this.#isUnreachable) return
     const { raft } = this.#group
@@ -266,6 +273,11 @@ export class PrimaryReplica {
       .filter((replica) => members.get(replica)?.removedAt === undefined)
   }
 
+  /** How long an election or a commit may wait for disks that are as fast as this node's. */
+  get #diskDelayMs(): number {
+    return SYNCS_PER_STEP * Math.min(this.#dependencies.log.lastSyncMs, SYNC_MS_MAX)
+  }
+
   #hasBegun(epoch: number): boolean {
     return !this.#isLossy || this.#row.placement.beginnings.some((each) => each.epoch === epoch)
   }
@@ -313,8 +325,10 @@ export class PrimaryReplica {
    */
   #claim(): void {
     const { placement, version } = this.#row
-    const { self } = this.#dependencies
+    const { self, runtime } = this.#dependencies
     if (!placement.inStep.includes(self)) return
+    // Let the latest epoch's election finish. On slow disks, replicas would otherwise depose each other indefinitely.
+    if (runtime.clock.monotonicMs() - this.#epochChangedMs < this.#diskDelayMs) return
     const epoch = Math.max(placement.epoch, this.#group.raft.term) + 1
     const claimed = { ...placement, epoch, primary: self }
     this.#write(claimed, version, () => {
@@ -483,7 +497,9 @@ export class PrimaryReplica {
   #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
-    writePlacement(this.#dependencies.ask, { name: this.#name, placement, version }, (isWritten) => {
+    const ask: SendRequest = (request, timeoutMs, reply) =>
+      this.#dependencies.ask(request, timeoutMs + this.#diskDelayMs, reply)
+    writePlacement(ask, { name: this.#name, placement, version }, (isWritten) => {
       this.#isWriting = false
       if (isWritten && !this.#isUnreachable) written()
     })
