@@ -1,7 +1,5 @@
-import { compareBytes, utf8 } from '../../../../foundation/bytes.ts'
 import { type NodeId, nodeId, term } from '../../../../foundation/ids.ts'
 import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/cluster/primary-settings.ts'
-import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
 import { agreedIndex } from '../../../../protocols/primary/epochs.ts'
 import {
@@ -23,10 +21,10 @@ import { emptyGroup, type RecoveredState } from '../../group/startup/recover.ts'
 import { restoreGroup } from '../../group/startup/restore.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { OpenRequest } from '../../routing/open-requests.ts'
-import type { OwnedKeyRange } from '../../state-machine/catalog/owned-key-range.ts'
 import { AwaitedWrites } from './awaited-writes.ts'
 import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
+import { ownedRangeOf } from './owned-range.ts'
 import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /** A replica that has been silent for this long no longer blocks writes. */
@@ -69,21 +67,6 @@ export interface PrimaryReplicaStatistics {
     readonly state: 'primary' | 'in step' | 'catching up' | 'away'
     readonly behind: number
   }[]
-}
-
-/** The key range that contains exactly the keys of the keyspace `name`. */
-export function ownedRangeOf(name: string): OwnedKeyRange {
-  const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
-  const reason = `the request to the log of the keyspace ${name} includes keys outside that keyspace: send it to the cluster`
-  const refuses = (from: Uint8Array, to: Uint8Array | undefined): string | undefined =>
-    compareBytes(from, first) >= 0 && to !== undefined && compareBytes(to, end!) <= 0 ? undefined : reason
-  return {
-    isDivided: true,
-    isSealed: false,
-    refusal: (key) => refuses(key, key),
-    rangeRefusal: refuses,
-    readRefusal: refuses,
-  }
 }
 
 /** The row of the system group that holds the keyspace's placement. */
