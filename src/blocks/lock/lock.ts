@@ -115,6 +115,8 @@ export class Locks {
    * probably waste a commit.
    */
   readonly #contended = new Set<string>()
+  /** The number of calls with `waitMs: 0` that have joined the wait queue, by their lock names. */
+  readonly #queuedAttempts = new Map<string, number>()
   /** The number of locks acquired and the total time spent waiting for them, for `dure.counts()`. */
   readonly counts = { locks: 0, lockWaitMs: 0 }
   readonly remote: RemoteHolders
@@ -258,6 +260,22 @@ export class Locks {
     if (this.#contended.size > CONTENDED_MAX && oldest !== undefined) this.#contended.delete(oldest)
   }
 
+  /**
+   * Counts a call with `waitMs: 0` until the returned function is called. Refuses it if enough calls of this process are
+   * ahead to take every permit, because a burst would flood the wait queue.
+   */
+  #queueAttempt(names: readonly string[], permits: number): () => void {
+    const attempts = this.#queuedAttempts
+    const id = JSON.stringify(names)
+    const ahead = attempts.get(id) ?? 0
+    if (ahead >= permits) throw notAcquiredError(names, 0)
+    attempts.set(id, ahead + 1)
+    return () => {
+      attempts.set(id, attempts.get(id)! - 1)
+      if (attempts.get(id) === 0) attempts.delete(id)
+    }
+  }
+
   async #acquire(
     names: readonly string[],
     base: Omit<LockRequest, 'signal'>,
@@ -282,6 +300,7 @@ export class Locks {
     const held: Held[] = []
     const admissions: Admission[] = []
     let admittedMs = 0
+    let endAttempt: (() => void) | undefined
     /** Set once `waitMs` has passed. The call then ends with this error as soon as it finds the lock taken. */
     let overdueError: DureError | undefined
     const onDeadline = (waitedMs: number): void => {
@@ -318,6 +337,7 @@ export class Locks {
       if (waitMs === 0) {
         if (immediate === 'taken') throw notAcquiredError(names, waitMs)
         // A conflict does not prove that the lock is taken. Join the queue, and leave it if others are ahead.
+        endAttempt = this.#queueAttempt(names, base.permits)
         admittedMs = clock.monotonicMs()
         onDeadline(0)
       }
@@ -338,6 +358,7 @@ export class Locks {
       throw ended?.signal.aborted ? ended.signal.reason : asDefiniteFailure(names, error)
     } finally {
       timer?.cancel()
+      endAttempt?.()
       signal?.removeEventListener('abort', onAbort)
     }
   }

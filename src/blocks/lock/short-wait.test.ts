@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 
@@ -104,4 +104,17 @@ test('a request with other permits does not fail the waiters ahead of it', () =>
       'invalid',
     ])
     expect((await Promise.all(earlier)).filter(Boolean)).toEqual([])
+  }))
+
+test('a burst of attempts without waiting does not flood the queue of a semaphore', () =>
+  inVirtualTime(async (processes) => {
+    const dure = startSlow(processes)
+    const commit = vi.spyOn(dure.store, 'commit')
+    for (let burst = 0; burst < 2; burst++) {
+      const attempts = Array.from({ length: 100 }, () =>
+        dure.lock('a', () => processes.sleep(5_000), { permits: 4, waitMs: 0 }).catch(({ code }) => code),
+      )
+      expect((await Promise.all(attempts)).filter(Boolean)).toEqual(Array(96).fill('not-acquired'))
+    }
+    expect(commit.mock.calls.flatMap(([{ operations }]) => operations).length).toBeLessThan(300)
   }))
