@@ -10,6 +10,10 @@ const BODY_HEADERS = [
 ]
 const ORIGIN_HEADERS = ['authorization', 'cookie', 'host', 'proxy-authorization']
 
+/** Whether a client follows this status with the same method and body. */
+export const repeatsRequest = (status: number, method: string | undefined): boolean =>
+  REDIRECT_STATUSES.has(status) && (status > 303 || (status < 303 && method !== 'POST'))
+
 /** Returns the request with which the Fetch standard follows a redirect, or undefined for any other response. */
 export function redirectOf(
   url: string,
@@ -23,7 +27,7 @@ export function redirectOf(
   if (!/^https?:$/.test(target.protocol)) throw new TypeError('it redirects to a URL that is not HTTP')
   const headers = new Headers(init.headers)
   if (target.origin !== new URL(url).origin) for (const name of ORIGIN_HEADERS) headers.delete(name)
-  if (status === 303 || (status < 303 && init.method === 'POST')) {
+  if (!repeatsRequest(status, init.method)) {
     for (const name of BODY_HEADERS) headers.delete(name)
     return [target.href, { ...init, headers, method: 'GET', body: null }]
   }

@@ -55,6 +55,8 @@ export async function readRequest(
   const body =
     copyBody(init.body) ??
     (isRequest && input.body !== null ? new Uint8Array(await input.arrayBuffer()) : undefined)
+  if (body !== undefined && (method === 'GET' || method === 'HEAD'))
+    refuseArgument(`a ${method} request has a body`, "pass a method such as 'POST'")
   if (isStream(body) && !('getReader' in body || 'pipe' in body)) {
     if (usedIterables.has(body))
       refuseArgument(

@@ -414,3 +414,20 @@ test.for([{}, { 'dure-timeout-ms': '300000' }])(
       },
     ),
 )
+
+test.for([
+  ['replayed', { method: 'POST', idempotencyKey: 'k' }, { 'idempotency-replayed': 'true' }],
+  ['sent to a request without a key', { method: 'PUT' }, {}],
+] as const)('a retry returns a 409 of the application that is %s', ([, init, headers]) =>
+  withService(
+    1,
+    (_, count) =>
+      count === 1
+        ? 'ECONNRESET'
+        : new Response(null, { status: 409, headers: { ...headers, 'retry-after': '1' } }),
+    async ({ service }) => expect((await service.fetch('/', init)).status).toBe(409),
+  ),
+)
+
+test('a GET with a body is invalid', () =>
+  expect(readRequest('s', '/', { body: 'lamp' }, undefined)).rejects.toMatchObject({ code: 'invalid' }))

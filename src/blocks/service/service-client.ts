@@ -138,7 +138,7 @@ export class ServiceClient {
           ? { error: lastError ?? this.#noInstanceError(), isFinal: false }
           : await this.#sendHedged(call, selected)
       // This call conflicts with its own earlier attempt. The caller would take the 409 for a refusal.
-      if (isUnknown && 'response' in result && isInProgress(result.response)) {
+      if (isUnknown && 'response' in result && isInProgress(request, result.response)) {
         discard(result.response)
         await backOff(Math.min(backoffMs(CALL_BACKOFF, resends, runtime.random.next()), context.leftMs))
         if (!context.isExpired) continue
@@ -278,5 +278,8 @@ const mayHaveHadEffect = (result: AttemptResult): boolean =>
     : result.error instanceof DureError && result.error.outcome === 'unknown'
 
 /** Whether `idempotent` has responded that it is still handling a request with the same key. */
-const isInProgress = (response: Response): boolean =>
-  response.status === 409 && response.headers.has('retry-after')
+const isInProgress = (request: OutgoingRequest, response: Response): boolean =>
+  response.status === 409 &&
+  response.headers.has('retry-after') &&
+  !response.headers.has('idempotency-replayed') &&
+  new Headers(request.init.headers).has(headers.idempotencyKey)

@@ -118,7 +118,7 @@ export class IncomingRequests {
     request: IncomingRequest<Native>,
     responder: Responder,
   ): Promise<Replacement | undefined> {
-    const key = idempotencyKeyOf(request)
+    let key = idempotencyKeyOf(request)
     const deadline = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
       await this.#respond(request, responder, deadline)
@@ -153,7 +153,20 @@ export class IncomingRequests {
         'a request with an idempotency-key has cookies and no authorization header, so any caller with its key can get its response; if you authenticate by cookie, set callerOf',
       )
     }
-    let result = await this.#claim(request, key, caller)
+    const refusal = (status: number, detail: string): Replacement => ({
+      ...withEarlierHeaders(problem(status, detail), responder.earlierHeaders()),
+      isFinal: false,
+    })
+    if (!isIdempotencyKey(key)) return refusal(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
+    const body = await request.body()
+    if (body === 'too-large')
+      return refusal(413, 'the body is too large for a request with an idempotency-key: send a smaller one')
+    let result = await this.#claim(request, key, caller, body)
+    // A redirecting handler may have had effects, so it keeps its record, and each hop gets a key of its own.
+    while ('isRedirected' in result && result.isRedirected) {
+      key = this.#fingerprintOf(`${key}\0redirected`)
+      result = await this.#claim(request, key, caller, body)
+    }
     if (state.isUnidentified && 'kind' in result && result.kind === 'stored')
       result = { kind: 'unreplayable', reason: unreplayableBecause.unidentified }
     const earlier = responder.earlierHeaders()
@@ -218,17 +231,14 @@ export class IncomingRequests {
 
   /**
    * Tries to claim the request's idempotency key in the store. Returns an error response instead of a `ClaimResult` if
-   * the key or the body is refused, or if the store fails.
+   * the store fails.
    */
   async #claim<Native extends object>(
     request: IncomingRequest<Native>,
     key: string,
     caller: string | undefined,
+    body: IncomingBody,
   ): Promise<ClaimResult | StoredResponse> {
-    if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
-    const body = await request.body()
-    if (body === 'too-large')
-      return problem(413, 'the body is too large for a request with an idempotency-key: send a smaller one')
     if (body.digest === undefined) {
       logOf(this.#context).warn(
         { event: 'response-not-replayable', where: 'idempotent' },

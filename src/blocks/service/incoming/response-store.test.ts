@@ -84,3 +84,26 @@ test('rerunAfterCrash responds after a crash, and an effect that is stored with 
   expect(await (await deposit(next, true)).json()).toBe(10)
   expect((await next.keyspace('balances').get('alice')).value).toBe(10)
 })
+
+test.for([
+  ['POST', 307],
+  ['POST', 308],
+  ['PATCH', 301],
+] as const)(
+  'a %s keeps its key across %i redirects, and each handler runs once',
+  async ([method, status]) => {
+    await using dure = serving().dure
+    const keys: unknown[] = []
+    const app = new Hono().use(idempotent(dure)).all('/:hop', (c) => {
+      keys.push(currentCall()!.idempotencyKey)
+      const hop = Number(c.req.param('hop'))
+      return hop < 3 ? c.redirect(`/${hop + 1}`, status) : c.text('done')
+    })
+    const send = async (hop: number, body = 'lamp') =>
+      (await app.request(`/${hop}`, { method, body, headers: { 'idempotency-key': 'k' } })).status
+    expect([await send(1), await send(1, 'desk'), await send(2, 'desk')]).toEqual([status, 422, 422])
+    for (const hop of [2, 3, 1, 2, 3]) expect(await send(hop)).toBe(hop < 3 ? status : 200)
+    expect(await send(4)).toBe(422)
+    expect([keys.length, new Set(keys).size]).toEqual([3, 3])
+  },
+)

@@ -9,6 +9,7 @@ import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
+import { repeatsRequest } from '../redirect.ts'
 import { routeOf } from '../route.ts'
 import type { IncomingBody } from './incoming-body.ts'
 import { type HandlerResponse, type StoredResponse, unreplayableBecause } from './stored-response.ts'
@@ -56,8 +57,8 @@ export type ClaimResult =
   | { readonly kind: 'unreplayable'; readonly reason: string }
   /** The idempotency key was used before, but the bodies of the two requests cannot be compared. */
   | { readonly kind: 'incomparable' }
-  /** The key was used for a different request. */
-  | { readonly kind: 'other-request' }
+  /** The key was used for a different request, whose redirect this one may be following. */
+  | { readonly kind: 'other-request'; readonly isRedirected: boolean }
   | { readonly kind: 'other-caller' }
 
 export interface KeyClaim {
@@ -169,7 +170,8 @@ export class ResponseStore {
   /** Whether this request retries one that was stored before the application set the middleware's `name` option. */
   async #predatesName(request: KeyedRequest): Promise<boolean> {
     const unnamed = await this.#readRow({ ...request, name: undefined })
-    if (unnamed === undefined || !isSameRequest(unnamed.header, request)) return false
+    if (unnamed === undefined) return false
+    if (!isSameRequest(unnamed.header, request) && !followsRedirect(unnamed.header, request)) return false
     if (!isCallerOf(unnamed.header, request) && !predatesCallerOf(unnamed.header, request)) return false
     const named = await this.#readRow(request)
     return named === undefined || !isCallerOf(named.header, request)
@@ -213,7 +215,8 @@ export class ResponseStore {
         }
         continue
       }
-      if (!isSameRequest(header, request)) return { kind: 'other-request' }
+      if (!isSameRequest(header, request))
+        return { kind: 'other-request', isRedirected: followsRedirect(header, request) }
       if (header.digest !== undefined && request.body.digest === undefined) return { kind: 'incomparable' }
       const result = await this.#classify(row)
       if (result.kind !== 'unknown' || !request.rerunAfterCrash) return result
@@ -382,6 +385,11 @@ function isSameRequest(header: RowHeader, request: KeyedRequest): boolean {
   const { print, digest } = fingerprintsOf(request)
   return header.digest === undefined ? header.print === print : header.digest === digest
 }
+
+/** Whether only the path differs from a redirected request. `location` is not compared, because proxies rewrite paths. */
+const followsRedirect = (header: RowHeader, request: KeyedRequest): boolean =>
+  repeatsRequest(header.status ?? 0, request.method) &&
+  isSameRequest(header, { ...request, path: header.print.split(' ')[1] ?? '' })
 
 function decode(
   key: Uint8Array,
