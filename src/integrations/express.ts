@@ -14,7 +14,7 @@ import { adminHandler } from './admin/admin-handler.ts'
 import { expressBody, nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
 import { keepContext } from './keep-context.ts'
-import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
+import { bodyLimitOf, jsonBody, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 
@@ -103,11 +103,11 @@ export function sessions(
 
 /**
  * An Express route handler through which a service takes part in `dure.reserve` (try-confirm-cancel). See `participant`
- * in `dure/hono`. Mount it after the body parser.
+ * in `dure/hono`.
  *
  * ```ts
  * import { participant } from 'dure/express'
- * app.post('/hold', express.json(), participant(dure, { try: hold, confirm: take, cancel: free }))
+ * app.post('/hold', participant(dure, { try: hold, confirm: take, cancel: free }))
  * ```
  */
 export function participant<Body = unknown>(
@@ -116,12 +116,13 @@ export function participant<Body = unknown>(
 ): (request: ParsedRequest, response: ServerResponse) => void {
   const respond = participantEndpoint(dure, holder)
   return (request, response) => {
-    void respond((name) => request.headers[name]?.toString(), request.body as Body).then(
-      ({ status, text }) => {
-        response.statusCode = status
-        response.end(text)
-      },
-    )
+    void respond(
+      (name) => request.headers[name]?.toString(),
+      () => jsonBody(request),
+    ).then(({ status, text }) => {
+      response.statusCode = status
+      response.end(text)
+    })
   }
 }
 

@@ -226,7 +226,10 @@ export function participant<Body = unknown>(
 ) => Promise<string> {
   const respond = participantEndpoint(dure, holder)
   return async (request, reply) => {
-    const { status, text } = await respond((name) => request.headers[name]?.toString(), request.body as Body)
+    const { status, text } = await respond(
+      (name) => request.headers[name]?.toString(),
+      () => request.body,
+    )
     reply.code(status)
     return text
   }

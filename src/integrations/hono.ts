@@ -142,9 +142,9 @@ export function sessions(dure: Dure): MiddlewareHandler {
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
   const respond = participantEndpoint(dure, holder)
   return async (c) => {
-    // A request without a JSON body is valid: the `try`, `confirm` and `cancel` handlers then receive null.
-    const body = (await c.req.json().catch(() => null)) as Body
-    const { status, text } = await respond((name) => c.req.header(name), body)
+    const readBody = async (): Promise<unknown> =>
+      c.req.header('content-length') === '0' || (await c.req.text()) === '' ? null : c.req.json()
+    const { status, text } = await respond((name) => c.req.header(name), readBody)
     return new Response(text, { status })
   }
 }

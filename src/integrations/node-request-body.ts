@@ -6,6 +6,7 @@ import {
   rawDigest,
 } from '../blocks/service/incoming/incoming-body.ts'
 import { DureError } from '../foundation/errors.ts'
+import { limits } from '../ports/key-value/limits.ts'
 import { fileChecksum } from '../runtime/node/disk/file-checksum.ts'
 
 const BODY_BYTES_MAX = 64 << 20
@@ -53,6 +54,17 @@ export async function nodeRequestBody(
   const digest =
     bytes.length === 0 ? parsedDigest(parsed.body) : rawDigest(bytes, raw.headers['content-type'])
   return { print, digest }
+}
+
+/** Returns the result of the body parser, or parses the body as JSON if no parser has read it. */
+export async function jsonBody(request: IncomingMessage & Parsed): Promise<unknown> {
+  if (request.readableDidRead && request.body === undefined)
+    throw new DureError('invalid', 'a middleware has consumed the body: mount express.json() before it')
+  if (request.readableDidRead || request.readableEnded) return request.body
+  const bytes = await peek(request, limits.valueBytesMax)
+  if (bytes === undefined)
+    throw new DureError('invalid', `the body exceeds ${limits.valueBytesMax} bytes: send a smaller one`)
+  return bytes.length === 0 ? request.body : JSON.parse(bytes.toString())
 }
 
 async function consumedDigest(raw: IncomingMessage, parsed: Parsed): Promise<string | undefined> {

@@ -111,5 +111,5 @@ function transition(phase: Phase, before: HoldState | undefined): HoldState | Ho
   return done[phase]
 }
 
-const isPhase = (phase: string | undefined): phase is Phase =>
+export const isPhase = (phase: string | undefined): phase is Phase =>
   phase === 'try' || phase === 'confirm' || phase === 'cancel'

@@ -1,6 +1,14 @@
 import { DureError } from '../../foundation/errors.ts'
+import {
+  injectTraceHeaders,
+  recordStatus,
+  requestSpan,
+  suppressInstrumentation,
+} from '../../tracing/http-spans.ts'
+import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
 import { networkErrorMessage, wasNotSent } from '../service/network-error.ts'
+import { routeOf } from '../service/route.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
 
 /** These 4xx statuses mean that the participant is busy, not that it declines. */
@@ -18,22 +26,33 @@ export interface HoldRequest {
   readonly onUnreached?: () => void
 }
 
+interface FinalResponse {
+  readonly status: number
+  readonly text: string
+  /** The target of the last redirect. */
+  readonly location: string | undefined
+  readonly isPage: boolean
+}
+
 /** Sends one request to a participant. Throws `not-acquired` if it is refused, and `unavailable` if a retry may help. */
 export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest): Promise<void> {
   if (fetch === undefined) {
     throw new DureError('unsupported', 'this runtime cannot send HTTP requests: provide a `fetch` function')
   }
   const { url, body, onUnreached } = request
-  const { status, text, location } = await post(fetch, request).catch((cause: unknown) => {
+  const { hostname, pathname } = new URL(url)
+  const descriptor = requestSpan('CLIENT', 'POST', routeOf('POST', pathname), { 'server.address': hostname })
+  const sent = inSpan({}, descriptor, (span) => post(fetch, request, span))
+  const { status, text, location, isPage } = await sent.catch((cause: unknown) => {
     if (wasNotSent(cause)) onUnreached?.()
     throw new DureError('unavailable', `${url} did not respond: ${networkErrorMessage(cause)}`, { cause })
   })
-  // After a redirect, a 200 may come from a sign-in page.
-  if (status < 300 && (location === undefined || ACKNOWLEDGEMENT.test(text))) return
+  // A 200 may come from a catch-all route or a maintenance page, and after a redirect from a sign-in page.
+  if (status < 300 && (location === undefined ? !isPage : ACKNOWLEDGEMENT.test(text))) return
   const found =
     status < 400 && location !== undefined
       ? `${url} redirects to ${location}: use the participant's own URL, and let it pass any sign-in check`
-      : `${url} responded with ${status}: ${text}`
+      : `${url} responded with ${status < 300 ? 'a web page, so check that it is a participant' : status}: ${text}`
   if (status >= 500 || RETRYABLE_STATUSES.has(status)) throw new DureError('unavailable', found)
   if (status !== 409) onUnreached?.()
   const mayBeStrict = status === 400 && typeof (body ?? null) !== 'object'
@@ -44,23 +63,34 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
 async function post(
   fetch: NonNullable<BlockRuntime['fetch']>,
   { phase, url, body = null, key, timeoutMs }: HoldRequest,
-): Promise<{ readonly status: number; readonly text: string; readonly location: string | undefined }> {
+  span: OptionalSpan,
+): Promise<FinalResponse> {
   // Express rejects the body `null`, and Fastify rejects a content type without a body.
-  const headers = {
+  const headers = new Headers({
     ...(body !== null && { 'content-type': 'application/json' }),
     [holdHeaders.key]: encodeURIComponent(key),
     [holdHeaders.phase]: phase,
-  }
+  })
+  injectTraceHeaders(span, headers)
   const json = body === null ? null : JSON.stringify(body)
-  const init: RequestInit = { method: 'POST', redirect: 'manual', headers, body: json }
+  const init: RequestInit = {
+    method: 'POST',
+    redirect: 'manual',
+    headers: Object.fromEntries(headers),
+    body: json,
+  }
   let location: string | undefined
   for (let redirects = 0; ; redirects++) {
-    const response = await fetch(location ?? url, init, timeoutMs)
+    const response = await suppressInstrumentation(span, () => fetch(location ?? url, init, timeoutMs))
     const { status } = response
     const text = (await response.text()).slice(0, 500)
     const next = status >= 300 ? response.headers.get('location') : null
     if (next !== null) location = new URL(next, location ?? url).href
     // Only these two redirects keep the method and the body.
-    if ((status !== 307 && status !== 308) || redirects === REDIRECTS_MAX) return { status, text, location }
+    if ((status === 307 || status === 308) && redirects < REDIRECTS_MAX) continue
+    recordStatus(span, status, 400)
+    // The type alone proves nothing, because Express and Flask send every string as HTML.
+    const isPage = /html/i.test(response.headers.get('content-type') ?? '') && /^\s*</.test(text)
+    return { status, text, location, isPage }
   }
 }

@@ -22,6 +22,7 @@ const frameworks = {
   Hono: async (dure, holder) =>
     getRequestListener(new Hono().post('/', forHono(dure, holder)).fetch, { overrideGlobalObjects: false }),
   Express: async (dure, holder) => express().post('/', express.json(), forExpress(dure, holder)),
+  'Express without a parser': async (dure, holder) => express().post('/', forExpress(dure, holder)),
   async Fastify(dure, holder) {
     const app = fastify().post('/', forFastify(dure, holder))
     await app.ready()
@@ -130,4 +131,44 @@ test('a body that Express rejects is explained, and its reservation ends', async
   const { dure, url, delivered } = await start(frameworks.Express)
   await expect(dure.reserve('o-1', (parts) => parts.try(url, 'lamp'))).rejects.toThrow('only an object')
   expect(await delivered('o-1')).toBe('cancel')
+})
+
+test.for<[string, Mount]>([
+  [
+    'Express',
+    async (dure, holder) =>
+      express().post(
+        '/',
+        (request, _, next) => void request.resume().on('end', next),
+        forExpress(dure, holder),
+      ),
+  ],
+  [
+    'Hono',
+    async (dure, holder) => {
+      const app = new Hono().use((c, next) => c.req.raw.text().then(next)).post('/', forHono(dure, holder))
+      return getRequestListener(app.fetch, { overrideGlobalObjects: false })
+    },
+  ],
+])('a participant on %s refuses a body that other middleware has consumed', async ([, mount]) => {
+  const { dure, url, calls } = await start(mount)
+  await expect(dure.reserve('o-1', (parts) => parts.try(url, lamp))).rejects.toThrow('cannot read the body')
+  expect(calls).toEqual([])
+})
+
+test('a truncated confirm request takes no effect', async () => {
+  const { url, calls } = await start(frameworks.Hono)
+  const send = (phase: string, body = JSON.stringify(lamp)) =>
+    fetch(url, { method: 'POST', headers: { 'dure-hold': 'h', 'dure-phase': phase }, body })
+  await send('try')
+  expect((await send('confirm', '{"item')).status).toBe(400)
+  await send('confirm')
+  expect(calls).toEqual(['try lamp', 'confirm lamp'])
+})
+
+test('a refused reservation releases its holds before it rejects', async () => {
+  const { dure, url, calls } = await start(frameworks.Hono)
+  const reserved = dure.reserve('o-1', (parts) => parts.try(url, lamp).then(() => parts.try(url, desk)))
+  await expect(reserved).rejects.toThrow('sold out')
+  expect(calls).toEqual(['try lamp', 'cancel lamp'])
 })

@@ -38,6 +38,8 @@ const RETRIES_MAX = 32
 /** The share of the reservation's timeout for which a try with `.catch` is retried. The rest is left for alternatives. */
 const CAUGHT_TRY_SHARE = 0.1
 const POLL_MS = 250
+/** How long a failed reservation waits for its cancellations. They continue in the background after that. */
+const CANCEL_WAIT_MS = 3_000
 
 /** The argument of the function that is passed to `dure.reserve`. */
 export interface Reserving {
@@ -150,6 +152,8 @@ export class Reservations {
     const tries = new Tries(this.#context.runtime)
     const taken: Place[] = []
     const unreached: Place[] = []
+    /** The tries that were sent and have not failed. */
+    let possibleHolds = 0
     const identity = this.#context.runtime.random.id()
     const caughtTryMs = (untilMs - this.#nowMs()) * CAUGHT_TRY_SHARE
     const request = async (
@@ -181,6 +185,7 @@ export class Reservations {
       // recorded after that, so this hold would never be cancelled.
       if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
       const startMs = this.#nowMs()
+      possibleHolds++
       await this.#try(branch, holdKey(run.id, place), {
         untilMs,
         // A hung participant must leave time for its alternative.
@@ -188,6 +193,9 @@ export class Reservations {
         givesUp: (atMs) =>
           isOver.signal.aborted || (chain.hasCatch && atMs > startMs + (timeoutMs ?? caughtTryMs)),
         onUnreached: () => unreached.push(place),
+      }).catch((error: unknown) => {
+        possibleHolds--
+        throw error
       })
       taken.push(place)
     }
@@ -228,6 +236,10 @@ export class Reservations {
       await Promise.all(sends)
       // If the decision to cancel cannot be stored, the coordinating saga cancels at the deadline anyway.
       await send({ decision: 'cancel', unreached }, 'decision').catch(logUnstored)
+      // The caller may ask for the same resources next, or exit. It needs the original error even if this wait fails.
+      const waitMs = Math.min(CANCEL_WAIT_MS, untilMs - this.#nowMs())
+      if (possibleHolds > 0 && waitMs > 0)
+        await run.result({ waitMs, ...(signal && { signal }) }).catch(() => undefined)
       throw error
     }
     isOver.abort()

@@ -7,6 +7,8 @@ test.for([
   ['try', 429, 'try try confirm'],
   ['try', 'nothing', 'try try confirm'],
   ['try', 409, 'try cancel'],
+  ['try', 'a page', 'try cancel'],
+  ['confirm', 'a page', 'try confirm confirm'],
   ['confirm', 500, 'try confirm confirm'],
   ['confirm', 409, 'try confirm confirm'],
   ['confirm', 'nothing', 'try confirm confirm'],
@@ -30,6 +32,8 @@ test.for([
       const isFaulty = now === phase && !asked.includes(now)
       asked.push(now)
       if (!isFaulty) return new Response(null)
+      if (answer === 'a page')
+        return new Response('<!doctype html>', { headers: { 'content-type': 'text/html' } })
       if (answer === 'nothing') throw new DOMException('no answer in time', 'TimeoutError')
       return new Response(null, { status: answer })
     },

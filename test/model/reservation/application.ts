@@ -106,6 +106,8 @@ class ReservationsApplication implements Application<Operation> {
         throw Object.assign(new Error('connection refused'), { code: 'ECONNREFUSED' })
       case 'redirects':
         return Response.redirect(SIGN_IN, 307)
+      case 'serves a page':
+        return new Response('<h1>Back soon</h1>', { headers: { 'content-type': 'text/html' } })
       case 'loses responses':
         await this.#app.request(url, init)
         throw new Error('connection reset')

@@ -23,7 +23,7 @@ export const operation = fc.oneof(
   }),
   variant(1, 'break', {
     service,
-    fault: fc.constantFrom('down', 'hangs', 'loses responses', 'redirects'),
+    fault: fc.constantFrom('down', 'hangs', 'loses responses', 'redirects', 'serves a page'),
     durationMs: fc.constantFrom(1_000, 45_000),
   }),
 )
