@@ -2,7 +2,7 @@ import { startCollector } from '../blocks/blob/collect.ts'
 import { CacheState } from '../blocks/cache/cache-state.ts'
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
-import { monitorOf } from '../blocks/core/monitor.ts'
+import { logOf, monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/stream-writer.ts'
 import { TakeBatcher } from '../blocks/limiter/take-batcher.ts'
 import { Locks } from '../blocks/lock/lock.ts'
@@ -21,6 +21,7 @@ import { validateCloseOptions } from '../ports/key-value/validation.ts'
 import { loadDriverPackage } from '../runtime/node/load-driver.ts'
 import { fingerprintOf } from '../runtime/node/network/fingerprint.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
+import { apiMismatch } from '../tracing/api-mismatch.ts'
 import { flushSpans } from '../tracing/flush-spans.ts'
 
 /** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
@@ -66,6 +67,9 @@ export class Components {
       loadPackage: loadDriverPackage,
       lock: (name, run, options) => this.locks.run(name, run, options),
     })
+    const mismatch = apiMismatch()
+    if (mismatch)
+      logOf(context).warn({ event: 'tracing-unavailable', where: 'tracing' }, `tracing: ${mismatch}`)
   }
 
   /**

@@ -1,4 +1,4 @@
-import { ProxyTracerProvider, trace } from '@opentelemetry/api'
+import { type ProxyTracerProvider, trace } from '@opentelemetry/api'
 
 const TIMEOUT_MS = 2_000
 
@@ -12,7 +12,8 @@ interface Timers {
  */
 export function flushSpans(timers: Timers, timeoutMs = TIMEOUT_MS): Promise<void> {
   const registered = trace.getTracerProvider()
-  const provider = registered instanceof ProxyTracerProvider ? registered.getDelegate() : registered
+  // `instanceof` would fail if the SDK has its own copy of the API.
+  const provider = (registered as Partial<ProxyTracerProvider>).getDelegate?.() ?? registered
   return new Promise((resolve) => {
     if (!('forceFlush' in provider) || typeof provider.forceFlush !== 'function') return resolve()
     const late = timers.timer(timeoutMs, resolve)

@@ -48,9 +48,14 @@ export function inServerSpan<Result>(
   form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
-  if (trace.getActiveSpan() !== undefined) return run(undefined)
+  const active = trace.getActiveSpan()
+  if (active?.isRecording()) return run(undefined)
   const extracted = propagation.extract(ROOT_CONTEXT, header, getter)
   const above = trace.getSpanContext(extracted) ? extracted : contextOfParent(header(TRACE_PARENT))
+  // An ended span of another trace is the one in which the server began to listen, which its requests inherit.
+  const isSameTrace =
+    above === undefined || trace.getSpanContext(above)?.traceId === active?.spanContext().traceId
+  if (active !== undefined && isSameTrace) return run(undefined)
   return above === undefined ? inSpan(traced, form, run) : record(above, form, run)
 }
 

@@ -1,4 +1,4 @@
-import { context, propagation, trace } from '@opentelemetry/api'
+import { context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { W3CTraceContextPropagator } from '@opentelemetry/core'
 import {
@@ -9,10 +9,10 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace'
 import { Hono } from 'hono'
-import { afterAll, afterEach, expect, test } from 'vitest'
+import { afterAll, afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import type { BlockRuntime } from '../../src/blocks/core/block-context.ts'
-import { idempotent } from '../../src/integrations/hono.ts'
+import { idempotent, participant } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
@@ -244,4 +244,45 @@ test('the span of a list ends with its loop, and that of a watch when it is read
   expect(tree()).toEqual(['request', '  get seats', '  list rows', '  list seats', '  watch seats'])
   expect(found('list seats').attributes).toEqual({ 'dure.entries': 2 })
   expect(found('list rows').attributes).toMatchObject({ 'error.type': 'invalid' })
+})
+
+test.for(['outside', 'inside'])(
+  'a participant whose server started %s a span joins the trace of the reservation',
+  async (where) => {
+    const startup = trace.getTracer('application').startSpan('startup')
+    startup.end()
+    const server = where === 'inside' ? trace.setSpan(ROOT_CONTEXT, startup) : ROOT_CONTEXT
+    const app = new Hono()
+    const fetch = async (url: string, init: RequestInit) => context.with(server, () => app.request(url, init))
+    await using dure = opened({ runtime: { ...nodeTime, fetch } })
+    app.post('/hold', participant(dure, { try() {}, confirm() {}, cancel() {} }))
+    await inTrace(() => dure.reserve('o-1', (parts) => parts.try('http://stock.test/hold')))
+    expect(tree().join('\n')).toContain('  reserve\n    POST /hold\n      participant try\n        transact')
+    expect(found('participant confirm').spanContext().traceId).toBe(found('request').spanContext().traceId)
+  },
+)
+
+/** Changes the global through which all copies of the API in a process share the SDK. */
+function stubSharedApi(changes: object): void {
+  const key = Symbol.for('opentelemetry.js.api.1')
+  vi.stubGlobal(key, { ...Reflect.get(globalThis, key), ...changes })
+  onTestFinished(() => void vi.unstubAllGlobals())
+}
+
+test('an SDK with an older API is reported', async () => {
+  const logger = { warn: vi.fn(), error: vi.fn() }
+  const store = () => new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+  await new Dure(store(), nodeTime, { logger }).close()
+  stubSharedApi({ version: '1.0.0', trace: {} })
+  await new Dure(store(), nodeTime, { logger }).close()
+  expect(logger.warn.mock.calls).toEqual([
+    [expect.anything(), expect.stringContaining('@opentelemetry/api@1.0.0')],
+  ])
+})
+
+test('close flushes an SDK that has its own copy of the API', async () => {
+  const forceFlush = vi.fn()
+  stubSharedApi({ trace: { getDelegate: () => ({ forceFlush }) } })
+  await opened().close()
+  expect(forceFlush).toHaveBeenCalledOnce()
 })
