@@ -115,7 +115,7 @@ test('a job that is claimed but may still be postponed is counted as it is liste
 test.for([
   ['just after the start goes only to the successor', 0, [0, 1]],
   ['just before the start goes only to that job', 1, [1, 2]],
-  ['before every commit does not starve the job', 50, [5, 5]],
+  ['before every commit does not starve the job', 50, [4, 5]],
 ] as const)('an add %s', ([, conflicts, expected]) =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure, store } = start()

@@ -141,6 +141,7 @@ export async function addDebounced(
     readonly operations: readonly Operation[]
     readonly unused: Comparison
     readonly always: Operation
+    readonly stored: JobContent
   },
   options: CallOptions,
 ): Promise<string> {
@@ -153,9 +154,30 @@ export async function addDebounced(
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
     const operations = merges ? [job.always] : [job.always, ...job.operations]
+    if (value === undefined) await finishStart(store, queue, job.stored.debounce!.key, options)
     const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, options)
     if (committed) return merges ? text(value) : job.id
   }
+}
+
+/** Gives a job that is starting in two commits its data, before the add of its successor overwrites them. */
+async function finishStart(
+  store: KeyValueStore,
+  queue: string,
+  key: string,
+  options: CallOptions,
+): Promise<void> {
+  const keys = (['run', 'data'] as const).map((row) => debounceKey(queue, key, row))
+  const rows = await getMany(store, keys, options)
+  const [started, latest] = rows.map(splitLine)
+  if (started?.data.length !== 0 || latest === undefined) return
+  const comparisons = [
+    { key: keys[0]!, version: rows[0]!.version },
+    { key: debounceKey(queue, key, 'next'), version: absent },
+  ]
+  const start = putStarted(queue, key, { id: started.line, data: latest.data })
+  // After a conflict, nothing is left to do: the job has its data, has ended, or already has a successor.
+  await store.commit({ comparisons, operations: [start, { kind: 'delete', key: keys[1]! }] }, options)
 }
 
 /** A debounced job as it stands now, with the latest data and due time. */

@@ -39,9 +39,13 @@ test('debounce is refused together with expiresInMs, which would drop later adds
     await expect(adding).rejects.toThrow('both debounce and expiresInMs')
   }))
 
-test.each([0, 1])(
-  'clearing a debounced job that died while starting, with %i successors, leaks no row',
-  (successors) =>
+test.each([
+  [0, false],
+  [1, false],
+  [1, true],
+])(
+  'clearing a debounced job that died while starting, with %i successors (tx: %s), leaks no row',
+  (successors, isInTransaction) =>
     inVirtualTime(async ({ start, sleep }) => {
       const [{ dure, store }, dying] = [start(), start()]
       const queue = dure.queue('index', { keepMs: 0 })
@@ -55,7 +59,8 @@ test.each([0, 1])(
       await queue.add(1, { debounce })
       await sleep(2_000)
       dying.kill()
-      if (successors > 0) await queue.add(2, { debounce })
+      if (isInTransaction) await dure.transact((tx) => tx.add(queue, 2, { debounce }))
+      else if (successors > 0) await queue.add(2, { debounce })
       await sleep(30_000)
       expect(await queue.clear()).toBe(1 + successors)
       await sleep(600_000)
