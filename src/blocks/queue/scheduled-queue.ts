@@ -3,7 +3,7 @@ import type { ScheduledQueue } from '../schedule/stored/scheduled-queue.ts'
 import { hasAbortedHandler } from './aborted-handlers.ts'
 import { findJob } from './find-job.ts'
 import { nextMoment } from './job-id.ts'
-import { rowKey } from './job-rows.ts'
+import { isExpired, kindOf, peekJob, rowKey } from './job-rows.ts'
 import { newJob } from './new-jobs.ts'
 
 /** Gives the stored schedules of a queue access to it. */
@@ -14,6 +14,10 @@ export const scheduledQueue = (context: BlockContext, name: string): ScheduledQu
     const { runtime } = context
     return newJob(runtime, name, { data, moment: nextMoment(runtime), group: key, isExclusive }, options)
   },
-  isActive: async (id) =>
-    (await findJob(context, name, id)).live !== undefined || hasAbortedHandler(context, name, `${id}\0`),
+  async isActive(id) {
+    const { live } = await findJob(context, name, id)
+    if (live === undefined) return hasAbortedHandler(context, name, `${id}\0`)
+    // An expired job keeps its row until a worker has a free slot, but will not start.
+    return kindOf(live.key) === 'run' || !isExpired(peekJob(live.value), context.runtime.clock.wallMs())
+  },
 })

@@ -22,6 +22,8 @@ import {
 
 /** The delay before retrying a schedule whose job could not be added, so that it does not hold up other schedules. */
 const BROKEN_RETRY_MS = 10 * 60_000
+/** A missed occurrence checks for the end of the previous job after a tenth of that job's age, within these bounds. */
+const BACKLOG_POLL_MS = { min: 250, max: 30_000 } as const
 
 export interface Firing {
   readonly context: BlockContext
@@ -38,6 +40,8 @@ interface Plan {
   readonly job?: JobRows
   /** The first of the occurrences that are dropped because they have expired. */
   readonly expiredFrom?: number
+  /** When to check the schedule again, if not at its next occurrence. */
+  readonly retryInMs?: number
   readonly error?: unknown
 }
 
@@ -76,16 +80,18 @@ export async function fireSchedules(firing: Firing, timers: readonly Comparison[
   const schedules = await readSchedules(store, queue, ids)
   const plans = await Promise.all(schedules.map((rows) => plan(firing, rows)))
   const existing = await existingJobs(context, plans)
-  const writes = plans.map(({ rows: { id, comparisons }, next, job, error }): Write => {
+  const writes = plans.map(({ rows: { id, comparisons }, next, job, error, retryInMs }): Write => {
     const own = timersById.get(id)!
     const added = job === undefined || existing.has(job) ? undefined : job
-    const retry = { id, atMs: Math.ceil(runtime.clock.wallMs()) + BROKEN_RETRY_MS }
+    const delayMs = error === undefined ? retryInMs : BROKEN_RETRY_MS
+    const retry =
+      delayMs === undefined ? undefined : { id, atMs: Math.ceil(runtime.clock.wallMs() + delayMs) }
     return {
       comparisons: [...own, ...comparisons, ...(added === undefined ? [] : [added.unused!])],
       operations: [
         ...own.map(deleteOf),
         ...(next === undefined ? [] : [putState(queue, id, next.state)]),
-        ...putTimer(queue, error === undefined ? next && timerFor(id, next.settings, next.state) : retry),
+        ...putTimer(queue, retry ?? (next && timerFor(id, next.settings, next.state))),
         ...(added?.operations ?? []),
       ],
     }
@@ -154,9 +160,23 @@ function advance(
       ...planned(occurrences.skipTo(definition, Math.ceil(nowMs - expiresInMs!) - 1)),
       expiredFrom: dueAt,
     }
+  if (overlaps && state.backlog !== undefined && dueAt <= state.backlog.untilAt) {
+    const { min, max } = BACKLOG_POLL_MS
+    return { ...planned({}), retryInMs: Math.min(Math.max((nowMs - state.backlog.addedAt) / 10, min), max) }
+  }
   if (overlaps) return planned({ ...passed, skipped: skipped + 1 })
   const job = jobOf(queue, definition, occurrenceId(rows.id, dueAt), leftMs)
-  return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id, manualJobId: undefined }), job }
+  const added = { fired: fired + 1, lastJobId: job.id, manualJobId: undefined }
+  return { ...planned({ ...passed, ...added, backlog: backlogOf(settings, state, nowMs) }), job }
+}
+
+/**
+ * The backlog once a job is added at `nowMs`. The occurrences that are already due did not overlap with that job, so
+ * they wait for it. A backlog is never extended, or jobs that outlast the interval would fall ever further behind.
+ */
+export function backlogOf(settings: Settings, { dueAt, backlog }: State, nowMs: number): State['backlog'] {
+  if (settings.catchUp !== 'all' || settings.overlap !== 'skip') return undefined
+  return { untilAt: backlog && dueAt <= backlog.untilAt ? backlog.untilAt : nowMs, addedAt: nowMs }
 }
 
 /**

@@ -332,3 +332,62 @@ test("overlap: 'skip' adds no job beside that of runNow", () =>
     await processes.sleep(MINUTE)
     expect(await schedules.get('a')).toMatchObject({ fired: 1, skipped: 1 })
   }))
+
+test.for([
+  ['short jobs', 2_000, false, [1, 2, 3, 4, 5, 6, 7]],
+  ['the job of runNow', 2_000, true, [1, 2, 3, 4, 5, 6, 7]],
+  ['jobs that outlast the interval', 65_000, false, [1, 2, 3, 7]],
+] as const)("catchUp: 'all' with overlap: 'skip' waits for %s", ([, runMs, isManual, expected]) =>
+  inVirtualTime(async (processes) => {
+    const { schedules, queue, zeroMs } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp: 'all', overlap: 'skip' })
+    await processes.sleep(3 * MINUTE)
+    if (isManual) await schedules.runNow('a')
+    const minutes: number[] = []
+    let [running, runningMax] = [0, 0]
+    await queue.work(
+      async ({ id }) => {
+        if (id.startsWith('a/')) minutes.push((Date.parse(id.slice(2)) - zeroMs) / MINUTE)
+        runningMax = Math.max(runningMax, ++running)
+        await processes.sleep(runMs)
+        running--
+      },
+      { concurrency: 3 },
+    )
+    await processes.sleep(4 * MINUTE)
+    expect([minutes, runningMax]).toEqual([expected, 1])
+  }),
+)
+
+test.for([
+  ['has expired in the queue', true, 0],
+  ['started before its expiry', false, 1],
+] as const)("overlap: 'skip' after a job that %s", ([, isPaused, skipped]) =>
+  inVirtualTime(async (processes) => {
+    const { schedules, queue } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { overlap: 'skip', expiresInMs: 30_000 })
+    if (isPaused) await queue.pause()
+    await queue.work(() => processes.sleep(65_000))
+    await processes.sleep(2 * MINUTE)
+    expect(await schedules.get('a')).toMatchObject({ fired: 2 - skipped, skipped })
+  }),
+)
+
+test.for([
+  ['all', 0, []],
+  ['all', 2, ['schedule-skipped']],
+  ['once', 2, ['schedule-skipped']],
+  ['never', 2, []],
+] as const)('a pause with catchUp %s and %i missed occurrences logs %j', ([catchUp, missed, expected]) =>
+  inVirtualTime(async (processes) => {
+    const logger = recordingLogger()
+    const { schedules } = processes.start({ logger }).dure.queue('digests')
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp })
+    await processes.sleep(missed * MINUTE)
+    await schedules.pause('a')
+    await processes.sleep(2 * MINUTE)
+    await schedules.pause('a')
+    await schedules.resume('a')
+    expect(logger.events()).toEqual(expected)
+  }),
+)

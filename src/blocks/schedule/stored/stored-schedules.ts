@@ -8,6 +8,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/open-transaction/open-transaction.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
@@ -16,7 +17,7 @@ import type { JoinOptions } from '../../transaction/join.ts'
 import { Transactions } from '../../transaction/transact.ts'
 import { dateOf, type When, whenOf } from '../due-times.ts'
 import { Occurrences } from '../occurrences.ts'
-import { jobOf } from './fire-schedules.ts'
+import { backlogOf, jobOf } from './fire-schedules.ts'
 import {
   type PutScheduleOptions,
   parsePutOptions,
@@ -228,7 +229,8 @@ export class StoredSchedules<Data> {
       const job = jobOf(this.#queue, definition, undefined)
       manualJobId = job.id
       const state = rows.state ?? this.#occurrences.current(definition, undefined)
-      return [...job.operations, putState(this.#queue, id, { ...state, manualJobId })]
+      const backlog = backlogOf(definition.settings, state, this.#nominalNow(id, definition))
+      return [...job.operations, putState(this.#queue, id, { ...state, manualJobId, backlog })]
     })
     return { id: manualJobId }
   }
@@ -276,14 +278,28 @@ export class StoredSchedules<Data> {
   }
 
   async #setPaused(id: string, isPaused: boolean, call: CallOptions): Promise<void> {
+    let droppedFrom: number | undefined
     await this.#update(id, call, (rows) => {
+      droppedFrom = undefined
       const definition = this.#require(rows)
       const state: State = this.#occurrences.current(definition, rows.state)
       if ((state.isPaused ?? false) === isPaused) return []
-      const passedAt = Math.floor(this.#context.runtime.clock.wallMs()) - offsetOf(id, definition.settings)
+      const passedAt = this.#nominalNow(id, definition)
       const progress = state.dueAt > passedAt ? state : this.#occurrences.skipTo(definition, passedAt)
+      if (isPaused && progress !== state && definition.settings.catchUp !== 'never') droppedFrom = state.dueAt
       return this.#advance(rows, definition, { ...state, ...progress, isPaused })
     })
+    if (droppedFrom === undefined) return
+    const where = `queue ${this.#queue.name}`
+    logOf(this.#context).warn(
+      { event: 'schedule-skipped', where },
+      `${where}: pausing the schedule ${described(id)} dropped the occurrences that it had missed since ${dateOf(droppedFrom).toISOString()}: use runNow if they are needed`,
+    )
+  }
+
+  /** The current time, less the delay that `spreadMs` adds to this schedule. */
+  #nominalNow(id: string, { settings }: Definition): number {
+    return Math.floor(this.#context.runtime.clock.wallMs()) - offsetOf(id, settings)
   }
 
   /**
