@@ -68,7 +68,21 @@ export const timedGuarantees: Guarantees<History> = {
     const isCalm = (atMs: number): boolean =>
       world.skewMs === 0 &&
       !world.downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
-    const dropsWhenBusy = options.overlap === 'skip' || options.expiresInMs !== undefined
+    // An earlier job that ended later existed at `dueMs`, unless no worker had been up to add it.
+    const mayOverlap = (dueMs: number): boolean =>
+      [...runs].some(([earlierMs, run]) => {
+        const isMissed = world.workers.every((worker) =>
+          world.downtimes.some(
+            (down) =>
+              down.name === worker.name && down.fromMs < earlierMs - marginMs && dueMs + marginMs < down.toMs,
+          ),
+        )
+        return (
+          earlierMs < dueMs &&
+          !isMissed &&
+          dueMs <= (run.attempts.at(-1)?.endMs ?? Infinity) + marginMs + 1_000
+        )
+      })
     const attempts = [...runs.values()].flatMap((run) => run.attempts)
     for (const { everyMs, fromMs, toMs, droppedMs } of periods) {
       for (
@@ -81,7 +95,8 @@ export const timedGuarantees: Guarantees<History> = {
         )
         const catchesUp =
           options.catchUp === 'all' &&
-          !dropsWhenBusy &&
+          options.expiresInMs === undefined &&
+          !(options.overlap === 'skip' && mayOverlap(dueMs)) &&
           [...runs.keys()].some((laterMs) => dueMs < laterMs && laterMs < droppedMs - marginMs)
         if (!runs.has(dueMs) && (catchesUp || (isCalm(dueMs) && !isBusy)))
           yield `${name} did not run for ${world.timeOf(dueMs)}`
