@@ -38,7 +38,10 @@ export interface Slot {
 }
 
 interface ClaimLoopOptions
-  extends Pick<ClaimerOptions, 'queue' | 'keepMs' | 'perKey' | 'perSecond' | 'batches' | 'holdsBack'> {
+  extends Pick<
+    ClaimerOptions,
+    'queue' | 'keepMs' | 'perKey' | 'perSecond' | 'batches' | 'holdsBack' | 'claimsMax'
+  > {
   /** The block that the loop belongs to, in logs and in `dure.health()`. */
   readonly block: Pick<WorkerHealth, 'kind' | 'name'>
   readonly concurrency: number

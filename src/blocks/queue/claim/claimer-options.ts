@@ -16,6 +16,8 @@ export interface ClaimerOptions extends QueueRef {
   readonly batches?: Batches | undefined
   /** Whether a due job with a key should stay in the queue for now. */
   readonly holdsBack?: (job: StoredJob) => boolean
+  /** The maximum number of jobs in the next claim, if a quota limits it. */
+  readonly claimsMax?: () => number | undefined
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
   /** Whether a retry that the open circuit breaker delays may start now, as a probe. */

@@ -158,6 +158,7 @@ export class JobClaimer {
       slots.free,
       reserved?.count ?? (perSecond === undefined ? ROWS_PER_CLAIM : 0),
       ROWS_PER_CLAIM,
+      this.#options.claimsMax?.() ?? ROWS_PER_CLAIM,
     )
     const budget: Budget = {
       free: count,

@@ -59,7 +59,8 @@ test('a crash uses no attempt of a waiting job, and blocks the limiter only brie
     kill()
     await work(processes.start().dure)
     await processes.sleep(RATE.perMs + 11_000)
-    expect(costs()).toEqual([100, 5, 6])
+    // The dead worker held only the first waiting job, so the other is claimed before that one is recovered.
+    expect(costs()).toEqual([100, 6, 5])
   }))
 
 test.for(['queue', 'key'])('jobs that have waited still keep to the perSecond of their %s', (scope) =>
@@ -260,4 +261,28 @@ test('a waiting job of a distant worker is not starved by a nearer one that shar
     await work(near.dure, { perSecond: 1, concurrency: 3 })
     await processes.sleep(RATE.perMs + 10_000)
     expect(costs().slice(0, 3)).toContain(2)
+  }))
+
+test('a higher priority waits for only one job without a key, whatever the concurrency', () =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    await dure.queue('q').addMany([60, 61, 62, 63, 64])
+    await work(dure, { concurrency: 5 })
+    await processes.sleep(500)
+    await dure.queue('q').add(99, { priority: 1 })
+    await processes.sleep(5 * RATE.perMs + 1_000)
+    expect(costs()).toEqual([60, 61, 99, 62, 63, 64])
+  }))
+
+test('a worker that claimed one job at a time fills its slots when the units return', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const handler = vi.fn(() => sleep(1_000))
+    await dure.queue('q').addMany(Array(50).fill(0))
+    await dure
+      .queue('q')
+      .work(handler, { limiter: dure.limiter('tokens', RATE), cost: () => 5, concurrency: 20 })
+    await sleep(RATE.perMs + 500)
+    expect(handler).toHaveBeenCalledTimes(40)
   }))

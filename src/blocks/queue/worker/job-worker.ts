@@ -120,6 +120,7 @@ export class JobWorker<Data, Result> implements ClaimRunner, Shutdown {
       keepMs,
       batches,
       holdsBack: (job) => this.#quota?.line.holdsBack(job) ?? false,
+      claimsMax: () => this.#quota?.line.claimsMax,
     })
     const { background: parent, closing } = this.loop
     const reporting = { where, parent, onTrouble }

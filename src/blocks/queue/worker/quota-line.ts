@@ -47,6 +47,7 @@ export class QuotaLine {
   readonly #heldBack = new Set<string>()
   #changed = new AbortController()
   #isWaiting = false
+  #startsSinceShortage = Number.POSITIVE_INFINITY
   /** Stops the worker from claiming after a permanent error, such as a missing role. */
   #hold: Disposable | undefined
 
@@ -78,13 +79,24 @@ export class QuotaLine {
     return isBehind
   }
 
-  /** Moves the keys that have started a job to the back. If the worker is full, requeues a job that waits behind its key. */
+  /** Drops to 1 when a job without a key lacks units, and doubles while jobs start, so that few have to be requeued. */
+  get claimsMax(): number {
+    return Math.max(1, this.#startsSinceShortage)
+  }
+
+  /** Moves the keys that have started a job to the back, and requeues waiting jobs that keep others from being claimed. */
   #shareSlots(started: readonly Entry[]): void {
     const served = new Set(started.map(({ job }) => job.group))
     for (const [entry, leave] of [...this.#entries]) {
       if (!served.has(entry.job.group)) continue
       this.#entries.delete(entry)
       this.#entries.set(entry, leave)
+    }
+    this.#startsSinceShortage += started.length
+    if (this.#shortOfUnits.has(undefined)) {
+      this.#startsSinceShortage = 0
+      const keyless = this.#inOrder().filter(({ job }) => job.group === undefined)
+      for (const entry of keyless.slice(1)) this.#entries.get(entry)!('requeue')
     }
     if (!this.#options.loop.isFull) return
     for (const [key, own] of groupBy(this.#inOrder(), ({ job }) => job.group))
