@@ -1,19 +1,27 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 
 const HOUR_MS = 3_600_000
 
+let directory: string
+let aheadMs: number
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'dure-closed-'))
+  aheadMs = 0
+  const { now } = Date
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + aheadMs)
+  return () => {
+    clock.mockRestore()
+    rmSync(directory, { recursive: true, force: true })
+  }
+})
+
 test('TTLs pass while a directory is closed, and an earlier clock jump shortens none', {
   timeout: 60_000,
 }, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-closed-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-  const { now } = Date
-  let aheadMs = 0
-  using _clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + aheadMs)
   const names = ['ordinary', 'split', 'primary']
   {
     await using dure = await open({ directory })
@@ -33,4 +41,44 @@ test('TTLs pass while a directory is closed, and an earlier clock jump shortens 
     const found = await Promise.all(names.map((name) => dure.keyspace(name).getMany(['3', '5'])))
     expect(found.map((entries) => entries.map(({ value }) => value))).toEqual(names.map(() => expected))
   }
+})
+
+test('idempotency keys and results outlast a closed directory, but not indefinitely', {
+  timeout: 60_000,
+}, async () => {
+  const attempt = async (closedHours: number) => {
+    aheadMs += closedHours * HOUR_MS
+    await using dure = await open({ directory })
+    await dure.createKeyspace('split', { split: 'ring', partitions: 2 })
+    await dure.createKeyspace('primary', { copy: 'primary' })
+    const once = { idempotencyKey: 'order-1' }
+    const indexed = dure.keyspace<number>('indexed', { indexes: { value: { by: (value) => value } } })
+    await dure.queue('mail').work(() => aheadMs)
+    return {
+      puts: await Promise.all(
+        ['ordinary', 'split', 'primary'].map((name) => dure.keyspace(name).put('a', 1, once)),
+      ),
+      indexed: await indexed.put('a', 1, once),
+      event: await dure.topic('orders').publish(1, once),
+      transaction: await dure.transact(async () => aheadMs, once),
+      job: await (await dure.queue('mail').add(1, once)).result(),
+    }
+  }
+  const first = await attempt(0)
+  for (const hours of [64, 64, 1_000, 0]) expect(await attempt(hours)).toEqual(first)
+  expect(await attempt(64)).toMatchObject({ transaction: aheadMs, job: aheadMs })
+})
+
+test('a wall clock that was behind is reported, and its correction ends no TTL', {
+  timeout: 60_000,
+}, async () => {
+  const warn = vi.fn()
+  for (const hours of [0, -1_000, -999, 1]) {
+    aheadMs = hours * HOUR_MS
+    await using dure = await open({ directory, logger: { warn, error: warn } })
+    const sessions = dure.keyspace('sessions')
+    await sessions.put(`${hours}`, hours, { ttlMs: 2 * HOUR_MS })
+    expect((await sessions.get('0')).exists).toBe(true)
+  }
+  expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('has gone back'))
 })

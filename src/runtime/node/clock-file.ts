@@ -2,8 +2,10 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Clock } from '../clock.ts'
 
-/** The file is rewritten when a clock has moved this far against the wall clock, as after a process pause. */
+/** The file is rewritten when a clock has fallen this far behind the wall clock, as after a process pause. */
 const DRIFT_MS_MAX = 50
+/** A wall clock that has gone back further than this is reported. */
+const SETBACK_MS_MAX = 60_000
 
 /**
  * Lets numbered clocks continue while no process runs. The file `clock` in a directory holds the wall-clock time at
@@ -14,6 +16,7 @@ export class ClockFile {
   readonly #clock: Clock
   readonly #onError: (error: unknown) => void
   readonly #originsMs = new Map<number, number>()
+  #isSetbackReported = false
 
   constructor(directory: string, clock: Clock, onError: (error: unknown) => void) {
     this.#path = resolve(directory, 'clock')
@@ -41,7 +44,16 @@ export class ClockFile {
   /** Writes synchronously, so that nothing is stored with a time that the next process would misread. */
   record(id: number, timeMs: number): void {
     const originMs = Math.ceil(this.#clock.wallMs() - timeMs)
-    if (Math.abs(originMs - (this.#originsMs.get(id) ?? Number.POSITIVE_INFINITY)) <= DRIFT_MS_MAX) return
+    const driftMs = originMs - (this.#originsMs.get(id) ?? Number.NEGATIVE_INFINITY)
+    if (-driftMs > SETBACK_MS_MAX && !this.#isSetbackReported) {
+      this.#isSetbackReported = true
+      const found = `the wall clock has gone back by ${Math.round(-driftMs / 60_000)} minutes`
+      this.#onError(
+        new Error(`${found}. If it is correct now, delete the file while the directory is closed`),
+      )
+    }
+    // An origin never moves back, because correcting a wall clock that was behind would then count as elapsed time.
+    if (driftMs <= DRIFT_MS_MAX) return
     this.#originsMs.set(id, originMs)
     try {
       writeFileSync(`${this.#path}.new`, JSON.stringify([...this.#originsMs]), { flush: true })

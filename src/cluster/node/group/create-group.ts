@@ -69,7 +69,8 @@ export function createGroup(
   const given = { ...storageDefaults, ...options.storage }
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
   const storage = { ...given, compareIntervalMs }
-  const { stateMachine = stateMachineBounds } = storage
+  const hasClosedTime = options.storedClocks !== undefined
+  const stateMachine = { ...(storage.stateMachine ?? stateMachineBounds), hasClosedTime }
   // A group with an appointed leader (a primary-replica keyspace) must accept sessions that are not in its own log,
   // because its clients open their sessions in the system group.
   const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }

@@ -6,7 +6,7 @@ import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { sealKey } from '../../../protocols/partitions/seal.ts'
 import type { MembershipChange } from '../../../protocols/raft/membership.ts'
-import type { RowChange, Table, TablePosition } from '../../storage/table/table.ts'
+import type { Row, RowChange, Table, TablePosition } from '../../storage/table/table.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type {
   ClaimCommand,
@@ -19,6 +19,7 @@ import type {
 import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import {
   CHANGE_TRACKING_VERSION,
+  EXPIRY_VERSION,
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
@@ -62,6 +63,8 @@ export interface StateMachineBounds {
   readonly acceptsExternalSessions?: boolean
   /** Defaults to `LEASES_MAX`. */
   readonly leasesMax?: number
+  /** Whether log time also passes while the node is stopped; see `ClosedTime`. */
+  readonly hasClosedTime?: boolean
 }
 
 export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expiredPerEntryMax: 256 }
@@ -76,6 +79,7 @@ export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expire
 export class StateMachine {
   readonly #table: Table
   readonly #knownVersion: number
+  readonly #hasClosedTime: boolean
   readonly #sessions: Sessions
   readonly #idempotency: IdempotencyRecords
   readonly members = new Members()
@@ -118,6 +122,7 @@ export class StateMachine {
     this.#tracked = partition ? undefined : new TrackedKeyspaces(table)
     this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
+    this.#hasClosedTime = bounds.hasClosedTime === true
     this.feed = new ChangeFeed(bounds.feed)
     this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.acceptsExternalSessions)
     this.#idempotency = new IdempotencyRecords(table)
@@ -153,6 +158,11 @@ export class StateMachine {
     return this.#logTimeMs
   }
 
+  /** The row that stores log time. A partition that replaces this one starts with it. */
+  get timeRow(): Row {
+    return this.#expiry.closedTime.timeRow(this.#logTimeMs)
+  }
+
   /** The cluster's protocol version. The log holds no command newer than this. */
   get protocolVersion(): number {
     return this.#protocolVersion
@@ -179,6 +189,7 @@ export class StateMachine {
     this.feed.load(this.#table, log)
     const time = this.#table.get(logTimeKey)
     this.#logTimeMs = time === undefined ? 0 : viewOf(time).getFloat64(0)
+    this.#expiry.closedTime.load(time)
     const protocol = this.#table.get(protocolKey)
     this.#protocolVersion =
       protocol === undefined ? this.#firstProtocolVersion : viewOf(protocol).getUint16(0)
@@ -225,8 +236,10 @@ export class StateMachine {
     this.keyspaces.onChange()
   }
 
-  /** Advances past an entry without a command (a no-op). */
+  /** Advances past an entry without a command (a no-op), with which each leader begins. */
   skip(position: TablePosition): void {
+    // The log of an earlier release must be replayed as that release applied it.
+    this.#expiry.closedTime.isReopened = this.#hasClosedTime && this.#protocolVersion >= EXPIRY_VERSION
     this.feed.passed(0)
     this.#table.commit([], position)
   }
@@ -237,12 +250,10 @@ export class StateMachine {
    * not depend on the log. The retained part is at most `logBytesMax` bytes.
    */
   prepareFlush(logBytesMax = Number.POSITIVE_INFINITY): LogIndex | undefined {
-    const time = new Uint8Array(8)
-    viewOf(time).setFloat64(0, this.#logTimeMs)
     const changes = this.#sessions.writeDirty()
     for (const change of this.#expiry.leases.writeDirty()) changes.push(change)
     for (const change of this.feed.writeDirty(logBytesMax)) changes.push(change)
-    changes.push({ key: logTimeKey, value: time })
+    changes.push(this.timeRow)
     this.#table.commit(changes, this.#table.position)
     return this.feed.logNeededAfter
   }
@@ -260,6 +271,7 @@ export class StateMachine {
       throw error
     }
     if (this.ownedRange.isSealed) return this.respondWhenSealed(command)
+    this.#expiry.closedTime.advance(command.logTimeMs - this.#logTimeMs)
     if (command.logTimeMs > this.#logTimeMs) this.#logTimeMs = command.logTimeMs
     if (this.#expiry.isDue(this.#logTimeMs)) this.#expire(work)
     switch (command.kind) {
@@ -361,13 +373,14 @@ export class StateMachine {
       return result
     }
     if (command.kind === 'commit' && command.idempotencyKey !== '') {
-      const response = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
+      const openTimeMs = this.#logTimeMs - this.#expiry.closedTime.totalMs
+      const response = this.#idempotency.before(command, openTimeMs, this.#protocolVersion)
       if (response !== undefined) return response
       const result = this.#writes.commit(command, work)
       // A key is locked by another transaction. Do not store this result, so that a later retry with the same
       // idempotency key can succeed.
       if (result.kind === 'key-held') return result
-      const records = this.#idempotency.remember(command, result, this.#logTimeMs, this.#protocolVersion)
+      const records = this.#idempotency.remember(command, result, openTimeMs, this.#protocolVersion)
       for (const change of records) work.changes.push(change)
       return result
     }

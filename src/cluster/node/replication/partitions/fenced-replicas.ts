@@ -3,7 +3,6 @@ import { noMembers } from '../../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
-import { timeRow } from '../../state-machine/catalog/successor-rows.ts'
 import { partitionFenced } from '../../watch/watch-errors.ts'
 import { type LocatedPartition, locateAncestor } from './located-partition.ts'
 import { MAP_LEASE_MS } from './map-lease.ts'
@@ -73,7 +72,7 @@ export class FencedReplicas {
         term: SUCCESSOR_TERM,
         membership: { ...noMembers, voters: [node] },
       }
-      copy.finish(timeRow(replica.stateMachine.logTimeMs), position, () => begun(found))
+      copy.finish(replica.stateMachine.timeRow, position, () => begun(found))
     })
     // This flush waits for a snapshot that the replica was installing.
     const settleReplica = unlessCancelled(() => replica.flush(copyRows))

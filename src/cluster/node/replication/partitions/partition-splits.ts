@@ -7,7 +7,6 @@ import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
-import { timeRow } from '../../state-machine/catalog/successor-rows.ts'
 import { type LocatedPartition, locateAncestor } from './located-partition.ts'
 import type { SuccessorCopies } from './successor-copies.ts'
 import type { SuccessorCopy } from './successor-copy.ts'
@@ -198,6 +197,6 @@ export class PartitionSplits {
         autoLeave: false,
       },
     }
-    copy.finish(timeRow(parent.stateMachine.logTimeMs), position, () => this.#dependencies.begun(found))
+    copy.finish(parent.stateMachine.timeRow, position, () => this.#dependencies.begun(found))
   }
 }

@@ -1,7 +1,6 @@
 import { isPauseKey, isRecordKey } from '../../../../protocols/partitions/intent.ts'
 import { isSealKey } from '../../../../protocols/partitions/seal.ts'
-import type { Row } from '../../../storage/table/table.ts'
-import { space, viewOf } from '../row.ts'
+import { space } from '../row.ts'
 import type { OwnedKeyRange } from './owned-key-range.ts'
 
 /**
@@ -52,13 +51,6 @@ export function isSuccessorRow(
     share === 'each' ||
     (typeof share === 'number' && isOwn(key.subarray(share), ownedRange, isFirstSuccessor))
   )
-}
-
-/** Builds the row that starts a new partition's log time (its replicated clock) where the split partition's ended. */
-export function timeRow(logTimeMs: number): Row {
-  const time = new Uint8Array(8)
-  viewOf(time).setFloat64(0, logTimeMs)
-  return { key: Uint8Array.of(space.time), value: time }
 }
 
 function isOwn(key: Uint8Array, ownedRange: OwnedKeyRange, isFirstSuccessor: boolean): boolean {

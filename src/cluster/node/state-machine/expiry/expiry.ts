@@ -7,7 +7,19 @@ import { intentKey, keyOfIntent } from '../../../../protocols/partitions/intent.
 import type { RowChange, Table } from '../../../storage/table/table.ts'
 import type { CommandResult, RowOperation } from '../../../wire/command/command.ts'
 import type { LockedKeys } from '../commit/locked-keys.ts'
-import { type Attachment, ROW_HEAD_BYTES, rowAttachment, space, systemRowKey, userRowKey } from '../row.ts'
+import {
+  type Attachment,
+  numberAt,
+  ROW_HEAD_BYTES,
+  rowAttachment,
+  rowContent,
+  rowVersion,
+  space,
+  systemRowKey,
+  userRowKey,
+  userRowValue,
+} from '../row.ts'
+import { ClosedTime } from './closed-time.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import type { Lease } from './lease-heap.ts'
 import { Leases } from './leases.ts'
@@ -30,6 +42,7 @@ interface Removal {
  */
 export class Expiry {
   readonly leases: Leases
+  readonly closedTime: ClosedTime = new ClosedTime()
   /**
    * The leases that the system group granted and that keys of this partition use. Set only in partitions, once the
    * cluster's protocol version supports this.
@@ -75,9 +88,12 @@ export class Expiry {
     return logTimeMs > this.leases.earliestMs || this.#index.isDue(logTimeMs)
   }
 
-  attach(key: Uint8Array, attachment: Attachment, changes: RowChange[]): void {
+  attach(key: Uint8Array, attachment: Attachment, changes: RowChange[], stamp?: Uint8Array): void {
     const row = indexRowKey(key, attachment)
-    changes.push({ key: row, value: empty })
+    changes.push({
+      key: row,
+      value: attachment.kind === 'lease' ? empty : (stamp ?? this.closedTime.stamp()),
+    })
     if (attachment.kind === 'lease') (this.shared ?? this.leases).countKeys(attachment.lease, 1)
     else this.#index.added(row, attachment.expiresAtMs)
   }
@@ -115,8 +131,22 @@ export class Expiry {
       mark('state-machine/key-expired')
       changes.push({ key: row, value: undefined })
       const key = row.subarray(9)
-      if (!this.#held?.has(key)) this.#removeKey(key, changes, removed)
+      if (!this.#held?.has(key) && !this.#extend(row, logTimeMs, changes))
+        this.#removeKey(key, changes, removed)
     }
+  }
+
+  /** Adds the time that the directory was closed to an expired record. Returns whether the record is live again. */
+  #extend(indexRow: Uint8Array, logTimeMs: number, changes: RowChange[]): boolean {
+    const key = indexRow.subarray(9)
+    const extension = this.closedTime.extension(key, () => this.#table.get(indexRow))
+    if (extension === undefined) return false
+    const attachment = { kind: 'expiry', expiresAtMs: numberAt(indexRow, 1) + extension.byMs } as const
+    if (attachment.expiresAtMs < logTimeMs) return false
+    const row = this.#table.get(userRowKey(key))!
+    changes.push({ key: userRowKey(key), value: userRowValue(rowVersion(row), rowContent(row), attachment) })
+    this.attach(key, attachment, changes, extension.stamp)
+    return true
   }
 
   /** Removes a lease and all its keys, however many. The result's `existed` says whether the lease was still live. */
