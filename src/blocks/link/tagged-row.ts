@@ -72,6 +72,8 @@ export function isNewer(tag: Tag, other: Tag | undefined): boolean {
 export class TaggedRows {
   readonly #side: LinkSide
   readonly #nowMs: () => number
+  /** Set once the cluster has shown that it can report TTLs, so that none of its members has an earlier release. */
+  #reportsTtls = false
 
   constructor(side: LinkSide, nowMs: () => number) {
     this.#side = side
@@ -96,8 +98,10 @@ export class TaggedRows {
    */
   async replace(key: Uint8Array, row: TaggedRow, by: TaggedRow): Promise<boolean> {
     const { of: _, ...tag } = by.tag!
+    // An earlier release would replicate the expiry as a new deletion, which overrides a renewal, so it gets no TTL.
+    if (tag.expiresAtMs !== undefined && !this.#reportsTtls) await this.#expiryOf(key)
     const leftMs = tag.expiresAtMs && Math.max(Math.ceil(tag.expiresAtMs - this.#nowMs()), limits.ttlMsMin)
-    const expiry = leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
+    const expiry = this.#reportsTtls && leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
     const operation: Operation = by.value.exists
       ? { kind: 'put', key: this.#keyOf(key), value: by.value.value, ...expiry }
       : { kind: 'delete', key: this.#keyOf(key) }
@@ -155,14 +159,16 @@ export class TaggedRows {
   async #expiryOf(key: Uint8Array): Promise<number | undefined> {
     const from = this.#keyOf(key)
     const options = { limit: 1, valueBytesMax: 0, withExpiry: true }
+    let expiresAtMs: number | undefined
     try {
       for await (const { ttlMs } of this.#side.store.range({ from, to: Uint8Array.of(...from, 0) }, options))
-        return ttlMs && Math.ceil(this.#nowMs()) + ttlMs
+        expiresAtMs = ttlMs && Math.ceil(this.#nowMs()) + ttlMs
+      this.#reportsTtls = true
     } catch (error) {
       // A cluster with members of an earlier release cannot report TTLs. Its expiries are replicated as deletions.
       if (!hasCode(error, 'unsupported')) throw error
     }
-    return undefined
+    return expiresAtMs
   }
 
   async #commit(
