@@ -184,7 +184,7 @@ test('secured clusters are linked with tokens that appear in no list, log or bac
   expect(await dure(`link create eu=${eu.peer} us=${us.peer} --keyspace cat ${certificates}`)).toMatchObject({
     code: 0,
   })
-  await eu.run('put lamp 40')
+  await eu.run('put lamp 40 --ttl 1h')
   await us.run('put sofa 900')
   await soon(eu.links).toContain(join(eu.certificates, 'links', 'us'))
   await admit(us, eu, 'writer', 'writer:cat/*')
@@ -216,3 +216,15 @@ test('a new link fills a cleared keyspace again, instead of clearing the other c
   await client.createKeyspace('later', { copies: 1, write: 1, read: 1 })
   await soon(us.links).toContain('is not replicated')
 })
+
+test('link create refuses a self-link and swapped names, and warns of mixed conflict rules', async () => {
+  const { eu, us } = await linked()
+  const ap = await start('ap')
+  const create = async (line: string) => (await dure(`link create ${line} --keyspace cat`)).stderr
+  expect(await create(`a=${ap.peer} b=${ap.peer}`)).toContain('are the same cluster')
+  expect(await ap.links()).toBe('')
+  expect(await create(`us=${eu.peer} eu=${us.peer}`)).toContain('already replicates cat as eu')
+  expect(await create(`eu=${eu.peer} ap=${ap.peer} --conflicts prefer:eu`)).toContain('eu and us uses newest')
+  for (const line of [`eu=${eu.peer} us=${us.peer} --conflicts prefer:eu`, `us=${us.peer} ap=${ap.peer}`])
+    expect(await create(line)).toMatch(/^done.*\n$/)
+}, 60_000)

@@ -39,11 +39,35 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
       `${keyspace} of ${cluster.name} was created with dure keyspace create: ${advice}`,
     )
   }
-  for (const { store } of sides) {
-    const isLinked = (await readLinks(store, { timeoutMs })).some((link) => link.keyspace === keyspace)
-    if (!isLinked) await forgetDeletions(store, keyspace, { timeoutMs })
+  const others: Link[] = []
+  for (const [{ store, cluster }, peer] of bothWays(sides)) {
+    const links = (await readLinks(store, { timeoutMs })).filter((link) => link.keyspace === keyspace)
+    if (links.some((link) => link.own === peer.cluster.name && link.other === cluster.name)) {
+      const found = `the cluster given as ${cluster.name} already replicates ${keyspace} as ${peer.cluster.name}`
+      throw new DureError('invalid', `${found}: check the names and addresses`)
+    }
+    if (links.length === 0) await forgetDeletions(store, keyspace, { timeoutMs })
+    others.push(...links.filter((link) => link.other !== peer.cluster.name))
   }
   await connectSides(context, clusters, sides, { ...options, conflicts })
+  // This is only a warning, because the rule of a keyspace is changed one link at a time.
+  const created = { own: one.name, other: other.name, conflicts }
+  for (const link of others.filter((link) => contradicts(link, created) || contradicts(created, link))) {
+    const found = `the link of ${link.own} and ${link.other} uses ${link.conflicts}, so either rule may decide a conflict`
+    say(
+      context,
+      `${context.styles.stderr('warn', 'warning')}  ${found}: create all links of ${keyspace} with one rule`,
+    )
+  }
+}
+
+type LinkRule = Pick<Link, 'own' | 'other' | 'conflicts'>
+
+/** Whether `link` ignores the preference of `rule`. A link between two other clusters passes it on with `newest`. */
+function contradicts(link: LinkRule, rule: LinkRule): boolean {
+  const preferred = rule.conflicts.split(':')[1]
+  if (preferred === undefined) return false
+  return link.conflicts !== ([link.own, link.other].includes(preferred) ? rule.conflicts : 'newest')
 }
 
 export async function resumeLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
@@ -131,6 +155,7 @@ async function connectSides(
       otherRestoredVersion: peer.link?.restoredVersion,
     }
     await writeLink(own, link, options)
+    if (own.link === undefined) await refuseSelfLink(peer, link, options)
   }
   const { stderr } = context.styles
   const winner = conflicts === 'newest' ? 'the later write' : `the write of ${conflicts.split(':')[1]}`
@@ -144,6 +169,13 @@ async function connectSides(
     const effect = `Values from the backup do not overwrite newer values in ${live}. What was written or deleted in ${copy} since the restore is copied to ${live}`
     say(context, `${stderr('warn', 'note')}  ${copy} was restored, so all keys are compared again. ${effect}`)
   }
+}
+
+/** A cluster has many addresses, so a link to itself is recognized by finding its new record on the other side. */
+async function refuseSelfLink({ store }: Side, link: Link, { timeoutMs }: ChangeOptions): Promise<void> {
+  if ((await getLink(store, link, { timeoutMs })).link?.generation !== link.generation) return
+  await deleteLink(store, link, { timeoutMs })
+  throw new DureError('invalid', `${link.own} and ${link.other} are the same cluster: check their addresses`)
 }
 
 /**
