@@ -53,7 +53,7 @@ test('idempotency keys and results outlast a closed directory, but not indefinit
     await dure.createKeyspace('primary', { copy: 'primary' })
     const once = { idempotencyKey: 'order-1' }
     const indexed = dure.keyspace<number>('indexed', { indexes: { value: { by: (value) => value } } })
-    await dure.queue('mail').work(() => aheadMs)
+    await dure.queue<number, number>('mail').work(() => aheadMs)
     return {
       puts: await Promise.all(
         ['ordinary', 'split', 'primary'].map((name) => dure.keyspace(name).put('a', 1, once)),
@@ -61,7 +61,7 @@ test('idempotency keys and results outlast a closed directory, but not indefinit
       indexed: await indexed.put('a', 1, once),
       event: await dure.topic('orders').publish(1, once),
       transaction: await dure.transact(async () => aheadMs, once),
-      job: await (await dure.queue('mail').add(1, once)).result(),
+      job: await (await dure.queue<number, number>('mail').add(1, once)).result(),
     }
   }
   const first = await attempt(0)
