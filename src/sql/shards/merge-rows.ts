@@ -48,8 +48,7 @@ export function mergeRows<Result extends ShardResult>(
     comparators.length === 0
       ? () => 0
       : comparators.reduce((before, next) => (one, other) => before(one, other) || next(one, other))
-  if (combine !== undefined)
-    return combineRows(lists.flat(), combine, results, rules).sort(compare).slice(0, limit)
+  if (combine !== undefined) return combineRows(combine, results, rules).sort(compare).slice(0, limit)
   return lists.reduce<Row[]>((merged, rows) => mergeSorted(merged, sorted(rows, compare), compare, limit), [])
 }
 
@@ -67,8 +66,34 @@ function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compa
   return merged
 }
 
+/** Indexes one shard's rows by their grouped values. The server has told them apart, so the merge must too. */
+export function groupsOf<Result extends ShardResult>(
+  { rows, fields }: Result,
+  combine: NonNullable<MergeOptions['combine']>,
+  rules: ValueRules<Result>,
+): ReadonlyMap<string, Row> {
+  const names = Object.keys(rows[0] ?? {})
+  const byName = new Map(fields.map((field) => [field.name, field]))
+  const keyOf = (column: string, value: unknown): unknown => {
+    // A library that renames columns keeps their order, but an object may hold several of them.
+    const isInPlace = names.length === fields.length && (typeof value !== 'object' || value instanceof Date)
+    const field = byName.get(column) ?? (isInPlace ? fields[names.indexOf(column)] : undefined)
+    return field === undefined ? value : rules.groupKeyOf(value, field)
+  }
+  const groups = new Map<string, Row>()
+  for (const row of rows) {
+    const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
+    groups.set(JSON.stringify(others.map(([column, value]) => keyOf(column, value))), row)
+  }
+  if (groups.size < rows.length)
+    refuseMerge(
+      'two different groups look equal in the rows',
+      'return every grouped column, and cast JSON and timestamps to text',
+    )
+  return groups
+}
+
 function combineRows<Result extends ShardResult>(
-  rows: readonly Row[],
   combine: NonNullable<MergeOptions['combine']>,
   results: readonly Result[],
   rules: ValueRules<Result>,
@@ -76,15 +101,8 @@ function combineRows<Result extends ShardResult>(
   const combiners = Object.entries(combine).map(
     ([column, how]) => [column, combinerFor(column, how, results, rules)] as const,
   )
-  const fields = new Map(results[0]!.fields.map((field) => [field.name, field]))
   const groups = new Map<string, Record<string, unknown>>()
-  for (const row of rows) {
-    const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
-    const name = JSON.stringify(
-      others.map(([column, value]) =>
-        fields.has(column) ? rules.groupKeyOf(value, fields.get(column)!) : value,
-      ),
-    )
+  for (const [name, row] of results.flatMap((result) => [...groupsOf(result, combine, rules)])) {
     const group = groups.get(name)
     if (group === undefined) {
       groups.set(name, { ...row })

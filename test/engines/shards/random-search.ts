@@ -25,6 +25,9 @@ export function columnsOf(isPostgres: boolean): Record<string, readonly [type: s
       mail: ['citext', ...words],
       span: ['interval', '1 day', '24 hours'],
       mood: ['mood', 'sad', 'glad'],
+      note: ['jsonb', 'null', '1', '1.0', '"1"'],
+      // The tests run in New York's time zone, which skips 02:30 on this day.
+      wall: ['timestamp', '2030-03-10 02:30', '2030-03-10 03:10', '2030-03-10 03:30'],
     }),
   }
 }

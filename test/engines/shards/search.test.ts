@@ -1,5 +1,6 @@
 import { inspect } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { Pool } from 'pg'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { testSeeds } from '../../../src/proof/simulation/scenarios/test-seeds.ts'
 import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
 import type { MergeOptions } from '../../../src/sql/shards/shard-options.ts'
@@ -21,7 +22,10 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
     const cleanup = new AsyncDisposableStack()
     let whole: Database
     let shop: Shop
+    let shards: Record<string, string>
     beforeAll(async () => {
+      vi.stubEnv('TZ', 'America/New_York')
+      cleanup.defer(() => void vi.unstubAllEnvs())
       const server = await start(cleanup)
       whole = await server.create()
       const [a, b, c] = [await server.create(), await server.create(), await server.create()]
@@ -45,7 +49,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         for (const [view, query] of Object.entries({ ...VIEWS, ...GROUPED_VIEWS }))
           await each.query(`create view ${view} as ${query}`)
       }
-      shop = cleanup.use(server.open(newDure(), { a: a.url, b: b.url, c: c.url }))
+      shards = { a: a.url, b: b.url, c: c.url }
+      shop = cleanup.use(server.open(newDure(), shards))
       await shop.rebalance(TABLES)
       // Without statistics, the planner expects large joins and compiles them.
       if (isPostgres) for (const each of all) await each.query('analyze products, customers, orders')
@@ -119,6 +124,34 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         SUM,
       ),
     )
+
+    test.runIf(isPostgres)('refuses to combine groups that only look equal in JavaScript', async () => {
+      const by = (term: string) => `select ${term} as k, count(*) as total from orders group by 1;`
+      const nullOnOneShard = "case when current_database() = 'shard2' then 'null'::jsonb end"
+      for (const term of ['note', nullOnOneShard, 'to_jsonb(9007199254740992 + id % 2)'])
+        await expect(shop.search(by(term), SUM), term).rejects.toThrow('look equal')
+      for (const term of ["nullif(note, 'null')", "coalesce(note, 'null')", 'wall'])
+        await expectSame(by(term), SUM)
+    })
+
+    test.runIf(isPostgres)('merges rows that a library has renamed or left unparsed', async () => {
+      await using db = newDure().databases({ shards, pool: { options: '-c timezone=America/New_York' } })
+      const types = { getTypeParser: () => String }
+      for (const term of [
+        "timestamptz '2030-11-03 05:00Z' + id * interval '7 min'",
+        "date '0010-01-01 BC' + id * 400",
+      ]) {
+        const text = `select id, ${term} as at from orders order by at`
+        const rows = await db.search((pool) => pool.query({ text, types }), { orderBy: 'at' })
+        expect(rows.map(({ id }) => Number(id))).toEqual(Array.from({ length: 20 }, (_, i) => i + 1))
+      }
+      const renamed = async (pool: Pool, shard: string) => {
+        const text = 'select $1::numeric as unit_price, count(*) as total from orders group by 1'
+        const { rows } = await pool.query(text, [shard === 'a' ? '1.5' : '1.50'])
+        return rows.map((row) => ({ unitPrice: row.unit_price, total: row.total }))
+      }
+      expect(await db.search(renamed, SUM)).toMatchObject([{ total: '20' }])
+    })
 
     test('refuses groups that shards may spell differently', async () => {
       const by = (term: string) => `select ${term} as k, count(*) as total from orders group by 1`
