@@ -1,6 +1,6 @@
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { postgres as database, mariadb } from '../../src/entries/databases.ts'
 import { open } from '../../src/entries/index.ts'
@@ -77,7 +77,42 @@ describe.runIf(requireMariadb())(
       await using both = joined(dure)
       const run = (text: string) => both.transact(({ bank }) => bank.query(text, ['a', ['a', 'b']]))
       await expect(run('select ? not in (?)')).rejects.toThrow('value 2 is an array')
+      await expect(run('select 1 not in (lower(?), ?)')).rejects.toThrow('value 2 is an array')
       expect((await run("select 1 from dual where 'a' in (?) and json_length(?) = 2")).rowCount).toBe(1)
+    })
+
+    test('the caller may reuse its values while statements wait', async () => {
+      await using dure = await open({ engine: engine() })
+      await using both = joined(dure)
+      const values = [0]
+      const results = await both.transact(({ shop, bank }) =>
+        Promise.all(
+          [1, 2, 3].flatMap((n) => [
+            shop.query('select $1::int as n', values.fill(n)),
+            bank.query('select ? as n', values),
+          ]),
+        ),
+      )
+      expect(results.flatMap(({ rows }) => rows)).toEqual([1, 1, 2, 2, 3, 3].map((n) => ({ n })))
+    })
+
+    test.for(['MyISAM', 'Aria', 'InnoDB'])('a rollback is logged if it leaves writes in %s', async (kind) => {
+      await bank.query(`create table in_${kind} (id int) engine = ${kind}`)
+      const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+      await using dure = await open({ engine: engine(), logger })
+      await using both = joined(dure)
+      for (const failure of ['function', 'shop', 'bank'] as const) {
+        const failed = both.transact(async (databases) => {
+          await databases.bank.query(`insert into in_${kind} values (1)`)
+          if (failure === 'function') await databases.bank.query('select missing')
+          else await Promise.allSettled([databases[failure].query('commit')])
+        })
+        await expect(failed).rejects.toThrow()
+      }
+      const logged = logger.warn.mock.calls.filter(([{ event }]) => event === 'rollback-incomplete')
+      expect([logged.length, (await rowsOf(`select id from in_${kind}`)).length]).toEqual(
+        kind === 'InnoDB' ? [0, 0] : [3, 3],
+      )
     })
 
     test('an inner rollback changes nothing, even if its error is caught', async () => {

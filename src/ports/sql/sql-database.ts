@@ -19,7 +19,8 @@ export interface SqlDatabase extends JoinableDatabase {
  * until some process commits it or rolls it back by its ID.
  */
 export interface SqlBranches {
-  begin(id: string): Promise<SqlBranch>
+  /** `onIncompleteRollback` is called if this process rolls the branch back, and some of its writes remain. */
+  begin(id: string, onIncompleteRollback?: () => void): Promise<SqlBranch>
   /** Returns what the server says this database is, so that two databases with one name are not confused. */
   identity?(): Promise<DatabaseIdentity>
   /**

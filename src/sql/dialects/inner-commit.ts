@@ -1,5 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
+import { copyValues } from '../replicas/copy-values.ts'
 
 /** The object form of a query in pg or mysql2, which may be a cursor or a stream. */
 interface QueryObject {
@@ -21,7 +22,13 @@ export function refuseInnerCommit(
   const query = (...given: unknown[]): unknown => {
     const first = given[0] as QueryObject | undefined
     const text = first?.text ?? first?.sql ?? first
-    if (typeof text !== 'string' || !endsTransaction(text)) return Reflect.apply(sql.query, sql, given)
+    // The statement may wait for the transaction to begin, while the caller reuses its values.
+    if (typeof text !== 'string' || !endsTransaction(text))
+      return Reflect.apply(
+        sql.query,
+        sql,
+        given.map((each) => copyValues(each)),
+      )
     refusal ??= new DureError(
       'invalid',
       'a statement tried to commit or roll back a transaction that Dure manages, so nothing is committed: return or throw instead, and use a savepoint for a nested transaction',

@@ -226,7 +226,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #beginAll(id: string, branches: Map<Name, SqlBranch>): Promise<void> {
     const begun = await Promise.allSettled(
       [...this.#databases].map(async ([name, database]) => {
-        return [name, await database.branches.begin(branchId(id, name))] as const
+        const onIncompleteRollback = (): void =>
+          logOf(this.#context).warn(
+            { event: 'rollback-incomplete', where: this.#where, id, database: name },
+            `${this.#where}: ${id} was rolled back, but its writes to non-transactional tables in ${name} remain. Undo them, and convert those tables to InnoDB`,
+          )
+        return [name, await database.branches.begin(branchId(id, name), onIncompleteRollback)] as const
       }),
     )
     for (const each of begun) if (each.status === 'fulfilled') branches.set(...each.value)

@@ -103,7 +103,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
         const { server, run } = row!
         return { instance: `${server}/${run}`, location: `${server}@${addressOf(await pool())}` }
       }),
-    async begin(id) {
+    async begin(id, onIncompleteRollback) {
       const connection = await (await pool()).getConnection().catch(rethrowTranslated)
       try {
         if (!isNewEnough) await checkVersion(connection)
@@ -112,6 +112,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
         connection.destroy()
         rethrowTranslated(error)
       }
+      incompleteRollbackListeners.set(connection, onIncompleteRollback)
       // Do not await `xa start`, so that the caller's function can begin meanwhile. Every later use of the transaction
       // awaits `started` and receives its error.
       const started = start(connection, id, isShared).catch(rethrowTranslated)
@@ -122,7 +123,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
       const own = held.take(id)
       if (own !== undefined) {
         try {
-          await runSql(own, `xa ${decision} '${id}'`)
+          await finishOn(own, id, decision)
           releaseConnection(own)
           return
         } catch {
@@ -155,6 +156,19 @@ async function start(connection: PoolConnection, id: string, isShared: boolean):
   await runSql(connection, `xa start '${id}'`)
 }
 
+const incompleteRollbackListeners = new WeakMap<PoolConnection, (() => void) | undefined>()
+
+/** Ends a branch on its own connection. A rollback warns of writes that it cannot undo, such as those of MyISAM. */
+async function finishOn(
+  connection: PoolConnection,
+  id: string,
+  decision: 'commit' | 'rollback',
+): Promise<void> {
+  const sql = `xa ${decision} '${id}'`
+  const [{ warningStatus }] = await connection.query<ResultSetHeader>({ sql, timeout: QUERY_TIMEOUT_MS })
+  if (decision === 'rollback' && warningStatus > 0) incompleteRollbackListeners.get(connection)?.()
+}
+
 interface Connections {
   readonly preparedHere: HeldConnections<PoolConnection>
   readonly giveBack: (connection: PoolConnection) => void
@@ -176,6 +190,17 @@ function branchOn(
   { preparedHere, giveBack }: Connections,
 ): SqlBranch {
   const guarded = refuseInnerCommit(transactionOn(connection, started), endsTransaction)
+  const rollback = async (): Promise<void> => {
+    try {
+      await started
+      // Ignore an error from `xa end`, which fails if a deadlock has already ended the transaction.
+      await runSql(connection, `xa end '${id}'`).catch(() => undefined)
+      await finishOn(connection, id, 'rollback')
+      giveBack(connection)
+    } catch {
+      connection.destroy()
+    }
+  }
   return {
     sql: guarded.sql,
     async prepare() {
@@ -185,7 +210,9 @@ function branchOn(
         // Send `xa end` and `xa prepare` as one compound statement, to save a round trip.
         await runSql(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
       } catch (error) {
-        connection.destroy()
+        // After these errors the connection still works, and only a rollback on it reports writes that remain.
+        if (codeOf(error) === ENDED || codeOf(error) === 'invalid') await rollback()
+        else connection.destroy()
         if (codeOf(error) !== ENDED) rethrowTranslated(error)
         const message =
           'MariaDB rolled the transaction back, because a statement deadlocked and its error was caught'
@@ -193,17 +220,7 @@ function branchOn(
       }
       preparedHere.keep(id, connection)
     },
-    async rollback() {
-      try {
-        await started
-        // Ignore an error from `xa end`, which fails if a deadlock has already ended the transaction.
-        await runSql(connection, `xa end '${id}'`).catch(() => undefined)
-        await runSql(connection, `xa rollback '${id}'`)
-        giveBack(connection)
-      } catch {
-        connection.destroy()
-      }
-    },
+    rollback,
   }
 }
 
@@ -211,9 +228,12 @@ function branchOn(
 function refuseArrayAsList(text: string, values: readonly unknown[]): void {
   if (!Array.isArray(values) || !values.some(Array.isArray)) return
   const words = [...wordsOf(text)]
+  const isInList: boolean[] = []
   let parameter = 0
   for (const [i, word] of words.entries()) {
-    if (word === '?' && Array.isArray(values[parameter++]) && words[i - 2] === 'in' && words[i - 1] === '(')
+    if (word === '(') isInList.push(words[i - 1] === 'in' && words[i + 1] !== 'select')
+    if (word === ')') isInList.pop()
+    if (word === '?' && Array.isArray(values[parameter++]) && isInList.at(-1))
       throw new DureError(
         'invalid',
         `value ${parameter} is an array, which "in (?)" does not expand here: write one ? for each element`,
