@@ -1,5 +1,5 @@
 import type { Pool, PoolOptions, RowDataPacket } from 'mysql2'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { mariadb } from '../../src/entries/databases.ts'
@@ -11,8 +11,12 @@ import { onMariadb } from '../engines/statements.ts'
 import { MysqlServers, requireMysql } from './mysql-servers.ts'
 
 const { clock, timer } = nodeTime
-const newDure = () =>
-  new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
+const newDure = (options?: ConstructorParameters<typeof Dure>[2]) =>
+  new Dure(
+    new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })),
+    nodeTime,
+    options,
+  )
 const rows = async (pool: Pool, text: string) => (await pool.promise().query<RowDataPacket[]>(text))[0]
 /** MySQL has no `returning`, and its `values` needs `row`. */
 const isValid = (text: string): boolean => !/returning|^values/.test(text)
@@ -93,6 +97,35 @@ describe.runIf(requireMysql())('a MySQL with replicas', { timeout: 120_000 }, ()
     await whileReplicasAreStopped(async () => {
       await rows(db.pool, 'insert into noted values (1, 1)')
       expect(await rows(db.pool, 'select id from noted')).toHaveLength(1)
+    })
+  })
+
+  test('a writable replica is reported, and receives no writes', async () => {
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    const [primary, ...replicas] = servers.urls as [string, ...string[]]
+    await servers.query(1, 'set global read_only = 0')
+    try {
+      await using db = newDure({ logger }).databases({ kind: 'mysql', primary, replicas })
+      expect(await rows(db.primary, 'select @@server_id as id')).toEqual([{ id: 1 }])
+      await expect
+        .poll(() => logger.warn.mock.calls.map(([{ event }]) => event))
+        .toEqual(['replica-writable'])
+    } finally {
+      await servers.query(1, 'set global read_only = 1')
+    }
+  })
+
+  test('the warnings of a write are kept, and a read sees an implicit commit', async () => {
+    await using db = await open(1, { typeCast: false })
+    await whileReplicasAreStopped(async () => {
+      const connection = await db.pool.promise().getConnection()
+      for (const text of ['begin', 'insert into noted values (1, 1)', 'check table noted'])
+        await connection.query(text)
+      expect(await rows(db.pool, 'select id from noted')).toHaveLength(1)
+      await connection.query("insert ignore into noted values (2, 'two')")
+      expect((await connection.query('show warnings'))[0]).toHaveLength(1)
+      connection.release()
+      expect(await rows(db.pool, 'select id from noted')).toHaveLength(2)
     })
   })
 

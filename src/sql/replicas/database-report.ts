@@ -45,7 +45,7 @@ export class DatabaseReporter {
     for (const name of writableReplicas) {
       logOf(this.#context).warnOnce(
         { event: 'replica-writable', where: `replica ${name}` },
-        `replica ${name} accepts writes, so it counts as the primary once its replication stops. Set read_only=1 on it, or run "stop slave" to complete its promotion`,
+        `replica ${name} accepts writes, so it may be taken for the primary. Set read_only=1 on it, or complete its promotion: run "stop replica" on it, and make the old primary read-only`,
       )
     }
     const nowMs = runtime.clock.monotonicMs()

@@ -200,7 +200,7 @@ export abstract class MonitoredServers<Client extends object, Server extends Poo
       this.#polledAtMs = performance.now()
       primary.resolve()
       const writable = this.all.flatMap(({ name }, index) =>
-        this.table.reportOf(index)?.isWritableReplica ? [name] : [],
+        this.table.isWritableReplica(index) ? [name] : [],
       )
       this.#onStatus(this.all[0]!.name, this.#currentStatus(), writable)
     })

@@ -68,3 +68,32 @@ test('a replica of another database answers nothing', () => {
   table.recordReport(1, says(false, 1, 100, 'bank'), 1_000)
   expect(table.exclusionReason(1, 1_000)).toBe('another-database')
 })
+
+const writable = (epoch: number, at: number): ServerReport => ({
+  ...says(true, epoch, at),
+  isUnordered: true,
+})
+
+test.for([true, false])('the configured primary wins a tie only if it responded at startup: %s', (isUp) => {
+  const table = new ServerTable(2, 10_000)
+  if (!isUp) table.markUnreachable(0)
+  table.recordReport(1, writable(7, 100), 0)
+  table.recordReport(0, writable(3, 100), 0)
+  expect([table.primary, table.isWritableReplica(0), table.isWritableReplica(1)]).toEqual([
+    isUp ? 0 : 1,
+    !isUp,
+    isUp,
+  ])
+})
+
+test('a writable server that was seen replicating takes over only after a write of its own', () => {
+  const table = new ServerTable(2, 10_000)
+  table.recordReport(0, writable(3, 100), 0)
+  table.recordReport(1, writable(7, 100), 0)
+  table.recordReport(1, writable(8, 101), 1_000)
+  table.markUnreachable(0)
+  table.recordReport(1, writable(8, 101), 2_000)
+  expect(table.primary).toBe(0)
+  table.recordReport(1, writable(8, 102), 3_000)
+  expect(table.primary).toBe(1)
+})

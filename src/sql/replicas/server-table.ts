@@ -92,7 +92,11 @@ export class ServerTable {
    */
   recordReport(index: number, report: ServerReport, sentAtMs: number): void {
     const server = this.#servers[index]!
-    server.report = report
+    // Unordered epochs cannot choose between writable servers, and the fastest response must not.
+    const isFirstContact = server.report === undefined && !server.isUnreachable
+    if (report.isUnordered && report.isPrimary && index === 0 && isFirstContact) this.#primary = 0
+    const isReplicating = index !== this.#primary && isSeenReplicating(server.report, report)
+    server.report = isReplicating ? { ...report, isWritableReplica: true } : report
     server.isUnreachable = false
     this.#choosePrimary()
     if (index === this.#primary) this.#sample(sentAtMs, report.position)
@@ -102,6 +106,13 @@ export class ServerTable {
   markUnreachable(index: number): void {
     this.#servers[index]!.isUnreachable = true
     this.#choosePrimary()
+  }
+
+  /** Whether this server accepts writes although it should not, so that it may be taken for the primary. */
+  isWritableReplica(index: number): boolean {
+    const { report, isUnreachable, mismatch } = this.#servers[index]!
+    if (!report?.isUnordered) return report?.isWritableReplica === true
+    return report.isPrimary && index !== this.#primary && !isUnreachable && mismatch !== 'another-database'
   }
 
   /** Why this replica must not serve reads, or undefined if it may. */
@@ -136,6 +147,7 @@ export class ServerTable {
         isUnreachable: true,
       }
       if (report?.isPrimary !== true || isForeign(report, this.reportOf(0))) return -1
+      if (report.isUnordered && report.isWritableReplica) return 0
       const isOrdered = hasEpochs && !report.isUnordered && !report.isWritableReplica
       return (isOrdered ? 2 * report.position.epoch : 0) + (isUnreachable ? 0 : 1)
     }
@@ -172,6 +184,19 @@ export class ServerTable {
     const held = this.#samples.findLast((sample) => isReached(sample.position, position))
     if (held !== undefined) server.freshAtMs = Math.max(server.freshAtMs, held.atMs)
   }
+}
+
+/**
+ * Whether the latest change of a writable server came from another server. Unprivileged users cannot see MySQL's
+ * replication threads, but its unordered epoch changes with every transaction that it replicates.
+ */
+function isSeenReplicating(
+  before: ServerReport | undefined,
+  { isUnordered, isPrimary, position }: ServerReport,
+): boolean {
+  if (!isUnordered || !isPrimary || !before?.isPrimary) return false
+  if (position.at === before.position.at) return before.isWritableReplica === true
+  return position.epoch !== before.position.epoch
 }
 
 /** Whether a server holds another database than `own`, the server that was configured as the primary. */

@@ -26,7 +26,7 @@ const positionOf = (row: Row): bigint =>
  * the primary's own GTIDs, it has exactly those inherited GTIDs.
  */
 function readReport(row: Row): ServerReport {
-  if (row.mode !== 'ON' || Number(row.is_ordered) !== 1) {
+  if (String(row.mode) !== 'ON' || Number(row.is_ordered) !== 1) {
     throw new DureError(
       'unsupported',
       'the positions of this MySQL server cannot be compared: set gtid_mode and replica_preserve_commit_order to ON',

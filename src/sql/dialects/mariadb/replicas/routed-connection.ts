@@ -22,6 +22,9 @@ const SETS_TRACKING = /(^|;|\*\/)\s*set\s[^;]*session_track_/i
  */
 const MAY_COMMIT_PART = /;\s*\S|(call|execute)\b/i
 
+/** Matches the statements that commit implicitly and return rows, which carry no status flags. */
+const COMMITS_WITH_ROWS = /\b(analyze|check|optimize|repair)\s+(\w+\s+)?tables?\b/i
+
 /** A statement whose response carries the status flags. */
 const NO_OPERATION: Statement = { method: 'query', text: 'do 0', options: 'do 0', values: undefined }
 
@@ -144,7 +147,7 @@ export class RoutedConnection extends CheckedOutConnection {
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
       else this.#servers.recordStatement(statement.text)
       const reported = this.#writtenAt(statement, response)
-      const at = reported === 'ask' ? await this.#queryPosition(client, statement) : reported
+      const at = reported === 'ask' ? await this.#queryPosition(client, statement, response) : reported
       if (at === 'unknown') session.markInDoubt(report.system)
       else if (at !== undefined) this.#servers.recordWrite(report, session, at)
       return response
@@ -156,9 +159,15 @@ export class RoutedConnection extends CheckedOutConnection {
     }
   }
 
-  async #queryPosition(client: PoolConnection, { text }: Statement): Promise<bigint | 'unknown'> {
+  async #queryPosition(
+    client: PoolConnection,
+    { text }: Statement,
+    response: StatementResult,
+  ): Promise<bigint | 'unknown'> {
     // The application calls `found_rows()` next, which would count the rows of the position query.
     if (/sql_calc_found_rows/i.test(text)) return 'unknown'
+    // On MySQL, the position query would also clear the statement's warnings.
+    if (headerOf(response)?.warningStatus) return 'unknown'
     this.#lostDiagnostics = ['count']
     // The write has succeeded, so do not fail it. The session's next read goes to the primary instead.
     return this.#servers.positionOf(client).catch(() => 'unknown')
@@ -175,6 +184,7 @@ export class RoutedConnection extends CheckedOutConnection {
     if (header !== undefined) return this.#servers.dialect.positionAfter(header)
     // A response with rows carries no GTID, so query the position if the statement may have committed a write. Examples
     // are `insert … returning`, a procedure call, and several statements in one string.
+    if (COMMITS_WITH_ROWS.test(statement.text)) this.#isStatusStale = true
     const isUncommitted = this.#isOpen && !this.#isStatusStale && last === undefined
     if (isUncommitted || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
     return 'ask'
