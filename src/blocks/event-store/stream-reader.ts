@@ -19,6 +19,9 @@ export interface Folded<State> {
   readonly snapshotAt: number
 }
 
+/** The state from which a replay continues. A state from the cache has the version of its head row. */
+type Start<State> = Snapshot<State> & { readonly cachedVersion?: Version }
+
 interface Fold<State, Event> {
   readonly name: string
   readonly initial: State
@@ -112,13 +115,21 @@ export class StreamReader<State, Event> {
 
   async #replay(
     rows: StreamRows,
-    { from, length }: { readonly from: Snapshot<State> | undefined; readonly length: number },
+    { from, length }: { readonly from: Start<State> | undefined; readonly length: number },
     call: CallOptions,
   ): Promise<State> {
     const { versions } = this.#fold
     let { state, length: at } = from ?? { state: this.#isolator.initial(), length: 0 }
-    for await (const { key, value } of this.#context.store.range(rows.batchesAfter(at), call)) {
+    // A failover can lose events that the cached state includes, so the row of its last event is read again.
+    let unverified = at > 0 ? from?.cachedVersion : undefined
+    const range = rows.batchesAfter(unverified === undefined ? at : at - 1)
+    for await (const { key, value, version } of this.#context.store.range(range, call)) {
       const last = lastOfBatch(key)
+      if (unverified !== undefined) {
+        if (last !== at || version > unverified) break
+        unverified = undefined
+        continue
+      }
       if (last > length) break
       const batch = readBatch(key, value)
       for (const { data } of batch.slice(batch.length - (last - at))) {
@@ -126,7 +137,7 @@ export class StreamReader<State, Event> {
       }
       at = last
     }
-    return state
+    return unverified === undefined ? state : this.#replay(rows, { from: undefined, length }, call)
   }
 
   #snapshot(rows: StreamRows, value: Uint8Array | undefined): Snapshot<State> | undefined {
@@ -141,7 +152,7 @@ export class StreamReader<State, Event> {
   }
 }
 
-function resumed<State>({ isolated, length }: Folded<State>): Snapshot<State> | undefined {
+function resumed<State>({ isolated, length, version }: Folded<State>): Start<State> | undefined {
   const taken = isolated.take()
-  return taken && { state: taken.state, length }
+  return taken && { state: taken.state, length, cachedVersion: version }
 }

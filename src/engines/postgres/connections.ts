@@ -18,6 +18,7 @@ import type { EngineOptions } from './options.ts'
 import { explainPrivileges, migrate, type RunSql } from './schema/migration.ts'
 import { OTHER_STORE } from './schema/origin.ts'
 import { FORMAT } from './schema/schema-sql.ts'
+import { SeenCommits } from './seen-commits.ts'
 import { CONNECT_MS, openServers, type Row, runStatement, type Server } from './server.ts'
 import { type EngineLog, type Warn, warnTo } from './warnings.ts'
 
@@ -38,10 +39,15 @@ interface Query {
    */
   readonly text: string | ((isThisStore: string) => string)
   readonly values?: readonly unknown[]
-  /** The parameters to use instead of `values` when the statement is resent after an attempt that got no response. */
-  readonly resentValues?: readonly unknown[]
   /** Whether the statement may have changed something if no response arrives. */
   readonly hasEffect?: boolean
+}
+
+interface VerifiedQuery extends Query {
+  /** Returns a statement that evaluates the given SQL condition; see `SeenCommits`. */
+  readonly text: (hasSeenCommits: string) => string
+  /** The parameters to use instead of `values` when the statement is resent after an attempt that got no response. */
+  readonly resentValues?: readonly unknown[]
 }
 
 /** Sends statements to the primary. Through restarts and failovers, a statement is retried until its call times out. */
@@ -62,12 +68,14 @@ export class Connections {
   isPrepared = false
   #storeId = ''
   readonly warn: Warn
+  readonly seenCommits: SeenCommits
 
   private constructor(servers: readonly Server[], schema: string, warn: Warn) {
     this.warn = warn
     this.#servers = servers
     this.schemaName = schema
     this.schema = `"${schema}"`
+    this.seenCommits = new SeenCommits(this.schema, warn)
   }
 
   static async open(options: EngineOptions, log?: EngineLog): Promise<Connections> {
@@ -97,15 +105,35 @@ export class Connections {
   async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
     await this.prepare(call)
     const { schema } = this
-    const { values = [], resentValues = values, hasEffect = false } = query
+    const { values = [], hasEffect = false } = query
     const isThisStore = tx === undefined ? `${schema}.leads()` : `${schema}.require_store('${this.#storeId}')`
     const text = typeof query.text === 'string' ? query.text : query.text(isThisStore)
     if (tx === undefined) {
       return this.#attempt(call, hasEffect, () =>
-        runStatement(this.#server, text, call.isOutcomeUnknown ? resentValues : values, call.remainingMs),
+        runStatement(this.#server, text, values, call.remainingMs),
       )
     }
     return this.#queryInTransaction(call, { ...query, text }, tx)
+  }
+
+  /** Like `query`, for a statement that must not overlook lost commits. */
+  async queryVerified(
+    call: Call,
+    {
+      text,
+      values = [],
+      resentValues = values,
+      hasEffect = false,
+    }: VerifiedQuery,
+  ): Promise<readonly Row[]> {
+    await this.prepare(call)
+    const run: RunSql = (sql, parameters = []) =>
+      runStatement(this.#server, sql, parameters, call.remainingMs)
+    return this.#attempt(call, hasEffect, () =>
+      this.seenCommits.verified(run, (condition) =>
+        run(text(condition), call.isOutcomeUnknown ? resentValues : values),
+      ),
+    )
   }
 
   /** Opens a dedicated connection, for notifications and long range reads. The caller ends it. */

@@ -13,6 +13,7 @@ test('a long lease is kept on a server that answers too slowly for the short one
   let granted = 0
   const connections: Partial<Connections> = {
     schema: '"dure"',
+    queryVerified: (call, query) => connections.query!(call, query),
     query: async (call, { values = [] }) => {
       const ids = Array.isArray(values[0]) ? values[0] : [++granted]
       await call.pause(ANSWER_MS)

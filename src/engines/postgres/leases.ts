@@ -62,12 +62,16 @@ export class Leases {
    * deleted within `timeoutMs` expire.
    */
   async close(timeoutMs: number): Promise<void> {
+    await Promise.allSettled(
+      this.loseAll('the store was closed').map((id) => this.#end(id, new Call(timeoutMs))),
+    )
+  }
+
+  /** Marks all leases as lost, and returns their ids. */
+  loseAll(reason: string): number[] {
     const held = [...this.#held.keys()]
-    for (const lease of held) {
-      this.#drop(lease)
-      lease.lose('the store was closed')
-    }
-    await Promise.allSettled(held.map(({ engineId }) => this.#end(engineId, new Call(timeoutMs))))
+    for (const lease of held) this.#lose(lease, reason)
+    return held.map(({ engineId }) => engineId)
   }
 
   #hold(
@@ -120,12 +124,13 @@ export class Leases {
 
   async #keepThese(leases: readonly HeldLease[]): Promise<void> {
     const { schema } = this.#connections
-    const text = `update ${schema}.lease set due = clock_timestamp() + ttl where id = any($1) and due > clock_timestamp() returning id`
+    const text = (hasSeenCommits: string): string =>
+      `update ${schema}.lease set due = clock_timestamp() + ttl where id = any($1) and due > clock_timestamp() and ${hasSeenCommits} returning id`
     const longestMs = Math.max(...leases.map(({ ttlMs }) => ttlMs))
     const sentMs = performance.now()
     try {
       const call = new Call(longestMs / KEEP_ALIVES_PER_TTL)
-      const rows = await this.#connections.query(call, {
+      const rows = await this.#connections.queryVerified(call, {
         text,
         values: [leases.map(({ engineId }) => engineId)],
       })

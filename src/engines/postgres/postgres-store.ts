@@ -104,6 +104,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     this.#shortRanges = new ShortRanges(connections, this.#writes)
     this.#staging = new Staging(connections, this.#writes)
     this.#leases = new Leases(connections, this.#calls, this.#writes)
+    connections.seenCommits.loseLeases = () => this.#leases.loseAll('PostgreSQL has lost commits')
     this.#feed = new Feed(connections, () => void this.#staging.drainNow())
     this.#snapshots = new Snapshots(connections)
     this.#expiry = new Expiry(

@@ -5,6 +5,7 @@ export type EngineLog = Pick<Logger, 'warn'>
 /** The code of each process warning, by the name of its log event. */
 const CODES = {
   'store-restored': 'DURE_STORE_RESTORED',
+  'commits-lost': 'DURE_COMMITS_LOST',
   'staged-write-failed': 'DURE_STAGED_WRITE_FAILED',
   'background-statement-failed': 'DURE_BACKGROUND_STATEMENT_FAILED',
 } as const

@@ -8,3 +8,13 @@ export const compactedBefore = (topic: string, requested: LogPosition, start: Lo
     'compacted',
     `the topic ${topic} no longer retains the events at position ${positionToText(requested)}; the earliest position is ${positionToText(start)}: read from 'start', and recover the missed events from another source`,
   )
+
+/** The log has lost events that a reader has returned, and gives their offsets to new events. */
+export class LogRolledBack extends DureError {
+  constructor(topic: string) {
+    super(
+      'compacted',
+      `the topic ${topic} has lost events that this reader has returned, in a failover or a restore: read from 'start', and skip the ids that you know`,
+    )
+  }
+}

@@ -1,3 +1,4 @@
+import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
@@ -114,7 +115,10 @@ export class GroupReader {
         await this.#readFrom(from, task, signal)
       } catch (error) {
         hasFailed = true
-        this.#rethrowUnlessCompacted(error, signal)
+        // The slots are acquired again, with their stored offsets.
+        if (error instanceof LogRolledBack && !signal.aborted)
+          for (const slot of [...slots.values()]) slot.lose()
+        else this.#rethrowUnlessCompacted(error, signal)
       }
     })
     health.release(READ)

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { compactedBefore } from '../../../ports/event-log/compacted.ts'
+import { compactedBefore, LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type {
   EventLog,
   EventPlace,
@@ -169,6 +169,7 @@ export class StoredEventLog implements EventLog {
     const options = { ...this.#readOptions, ...(signal !== undefined && { signal }) }
     const end = to === undefined ? Number.POSITIVE_INFINITY : (to[0] ?? 0)
     let next = from[0] ?? 0
+    let lastId: string | undefined
     const unreadEvents = (key: Uint8Array, value: Uint8Array): readonly LogEvent[] => {
       const last = numberOfKey(key)
       if (last <= next) return []
@@ -179,10 +180,13 @@ export class StoredEventLog implements EventLog {
         .slice(next - first, end - first)
         .map((event, i) => ({ ...event, partition: 0, offset: next + i }))
       next = last
+      lastId = events.at(-1)?.id
       return found
     }
     while (next < end) {
       const cursor = to === undefined ? await this.#store.cursor({ signal }) : undefined
+      if (lastId !== undefined && (await this.#isLost(topic, next - 1, lastId, signal)))
+        throw new LogRolledBack(topic)
       let rows: number
       let limit: number
       do {
@@ -209,6 +213,20 @@ export class StoredEventLog implements EventLog {
         if (!hasCode(error, 'compacted')) throw error
       }
     }
+  }
+
+  /** Whether the log now ends before an event that it once had, or has another event at its offset. */
+  async #isLost(topic: string, offset: number, id: string, signal?: AbortSignal): Promise<boolean> {
+    for await (const { key, value } of this.#store.range(rangeFrom(topic, offset), {
+      ...this.#readOptions,
+      signal,
+      limit: 1,
+    })) {
+      // A trimmed event is undefined.
+      const event = decodeBatch(key, value).at(offset - numberOfKey(key))
+      return event !== undefined && event.id !== id
+    }
+    return true
   }
 
   async extent(topic: string, callOptions: CallOptions = {}): Promise<LogExtent> {

@@ -47,7 +47,7 @@ export async function readFeedPage(
   const { schema } = connections
   const { bounds, firstCommits } = bucketsOf(requests)
   const start = requests.map(({ position }) => position).reduce(earlier)
-  const text = `select history, commits, compacted, change.*,
+  const text = (hasSeenCommits: string): string => `select history, commits, compacted, change.*,
       (select jsonb_agg(array[after, until])::text from ${schema}.timeline where until > $1) as lost
     from ${stateSql(schema)} left join lateral (
       select *, sum(size) over (order by commit, ordinal) as bytes from (
@@ -55,11 +55,12 @@ export async function readFeedPage(
         where (commit, ordinal) > ($1, $2) and commit >= ($3::bigint[])[width_bucket(key, $4::bytea[]) + 1]
         order by commit, ordinal limit ${PAGE_CHANGES}
       ) as next
-    ) as change on bytes - size < ${PAGE_BYTES} where ${schema}.leads() order by commit, ordinal`
+    ) as change on bytes - size < ${PAGE_BYTES} where ${hasSeenCommits} order by commit, ordinal`
   const values = [start.commit, start.ordinal, firstCommits, bounds]
-  const rows = await connections.query(call, { text, values })
+  const rows = await connections.queryVerified(call, { text, values })
   const state = rows[0]!
   const [commits, compacted] = [Number(state.commits), Number(state.compacted)]
+  connections.seenCommits.saw(commits)
   const lost = JSON.parse(String(state.lost ?? '[]')) as readonly (readonly [after: number, until: number])[]
   const changes = rows
     .filter(({ commit }) => commit !== null)

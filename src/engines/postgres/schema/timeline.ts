@@ -1,5 +1,10 @@
 import { lockKeySql } from './lock-function.ts'
 import { isOriginalSql, LEAP_MARGIN } from './origin.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
+import { stateSql } from './tables.ts'
+
+/** The SQLSTATE of `require_commit`. */
+export const LOST_COMMIT = 'DU004'
 
 /**
  * After a failover or a restore, a store cannot know how far it has counted since, so it continues from the clock, which
@@ -26,6 +31,18 @@ end $timeline$;
 create or replace function ${schema}.leads() returns boolean language plpgsql stable as $function$
 begin
   if pg_is_in_recovery() then raise read_only_sql_transaction using message = 'this server is a replica'; end if;
+  return true;
+end
+$function$;
+
+-- Like leads, but also fails if a failover or a restore has lost the commit.
+create or replace function ${schema}.require_commit(seen bigint) returns boolean language plpgsql stable ${PLAN_SETTINGS} as $function$
+begin
+  if ${schema}.leads() and (seen > (select commits from ${stateSql(schema)})
+    or exists (select from ${schema}.timeline where after < seen and seen < until))
+  then
+    raise 'the commit % is lost', seen using errcode = '${LOST_COMMIT}';
+  end if;
   return true;
 end
 $function$;

@@ -140,7 +140,9 @@ export class Writes {
     requests: readonly Request[],
     batch: Batch,
   ): Promise<readonly CommitResponse[] | Postponed> {
-    const text = `call ${this.#connections.schema}.send($1, $2, $3::text::jsonb, $4, $5, $6, null)`
+    // CALL has no WHERE clause, so the condition, which is true or fails, is part of an argument.
+    const text = (hasSeenCommits: string): string =>
+      `call ${this.#connections.schema}.send($1, $2, $3::text::jsonb, $4, $5, $6 = ${hasSeenCommits}, null)`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
     // The server records each batch's number so that it can reject duplicates and older batches. It can skip that write
@@ -156,7 +158,7 @@ export class Writes {
       // the server, and the next batch would then wait for the write lock on a second connection.
       batch.keepFor(waitMs)
       const values: unknown[] = [this.#client, number, json, waitMs, upTo]
-      const [row] = await this.#connections.query(call, {
+      const [row] = await this.#connections.queryVerified(call, {
         text,
         values: [...values, mustRecord],
         resentValues: [...values, true],
@@ -167,6 +169,7 @@ export class Writes {
       this.#blockedCount = 'holder' in result ? this.#blockedCount + 1 : 0
       if ('answers' in result) {
         if (sent.length > 0) this.#mayHaveStrayBatch = false
+        for (const { version } of result.answers) this.#connections.seenCommits.saw(version ?? 0)
         let next = 0
         return requests.map((request) => (request === NO_REQUEST ? {} : result.answers[next++]!))
       }

@@ -1,0 +1,57 @@
+import { codeOf } from '../../foundation/error-details.ts'
+import type { RunSql } from './schema/migration.ts'
+import { LOST_COMMIT } from './schema/timeline.ts'
+import type { Warn } from './warnings.ts'
+
+/**
+ * Ends the leases of a store when the server has lost a commit that the store has seen. Locks, claims and consumer
+ * offsets in memory may rest on that commit, and their holders discard them when their lease ends.
+ */
+export class SeenCommits {
+  /** Marks all leases of the store as lost, and returns their ids. */
+  loseLeases: () => readonly number[] = () => []
+  readonly #schema: string
+  readonly #warn: Warn
+  #latest = 0
+  #lostLeases: number[] = []
+  #recovering: Promise<void> | undefined
+
+  constructor(schema: string, warn: Warn) {
+    this.#schema = schema
+    this.#warn = warn
+  }
+
+  /** Pass only results of `verified` statements, because a later commit would otherwise hide the loss of an earlier one. */
+  saw(commit: number): void {
+    this.#latest = Math.max(this.#latest, commit)
+  }
+
+  /** Runs a statement that evaluates the given SQL condition. After a loss, it runs only once the leases have ended. */
+  async verified<Value>(run: RunSql, statement: (hasSeenCommits: string) => Promise<Value>): Promise<Value> {
+    for (;;) {
+      const latest = this.#latest
+      try {
+        return await statement(`${this.#schema}.require_commit(${latest})`)
+      } catch (error) {
+        if (codeOf(error) !== LOST_COMMIT) throw error
+        if (latest !== this.#latest) continue
+        this.#recovering ??= this.#recover(run).finally(() => (this.#recovering = undefined))
+        await this.#recovering
+      }
+    }
+  }
+
+  async #recover(run: RunSql): Promise<void> {
+    this.#lostLeases.push(...this.loseLeases())
+    // The next commit first removes expired leases, which fences off the writes that their holders have queued.
+    await run(`update ${this.#schema}.lease set due = least(due, clock_timestamp()) where id = any($1)`, [
+      this.#lostLeases,
+    ])
+    this.#lostLeases = []
+    this.#latest = 0
+    this.#warn(
+      { event: 'commits-lost' },
+      `the schema ${this.#schema}: PostgreSQL has lost acknowledged commits in a failover or a restore. This process gives up its leases, and its workers continue from the stored state. Synchronous replication prevents such losses in a failover`,
+    )
+  }
+}
