@@ -220,6 +220,8 @@ describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 
     )
     const name = Buffer.from((await original.store.get(STORE_ID_KEY)).value!).toString()
     const [copyUrl] = await (await copies['a dump in another database']!(url))()
+    // A running original would roll the transaction back itself.
+    await original.close()
     const id = `${name}-zzzzzz000001`
     await ask(shop, `begin; insert into a default values; prepare transaction '${id}'`)
     await join(await openOn(copyUrl)).transact((db) =>
