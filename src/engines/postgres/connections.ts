@@ -109,9 +109,7 @@ export class Connections {
     const isThisStore = tx === undefined ? `${schema}.leads()` : `${schema}.require_store('${this.#storeId}')`
     const text = typeof query.text === 'string' ? query.text : query.text(isThisStore)
     if (tx === undefined) {
-      return this.#attempt(call, hasEffect, () =>
-        runStatement(this.#server, text, values, call.remainingMs),
-      )
+      return this.#attempt(call, hasEffect, () => runStatement(this.#server, text, values, call.remainingMs))
     }
     return this.#queryInTransaction(call, { ...query, text }, tx)
   }
@@ -119,12 +117,7 @@ export class Connections {
   /** Like `query`, for a statement that must not overlook lost commits. */
   async queryVerified(
     call: Call,
-    {
-      text,
-      values = [],
-      resentValues = values,
-      hasEffect = false,
-    }: VerifiedQuery,
+    { text, values = [], resentValues = values, hasEffect = false }: VerifiedQuery,
   ): Promise<readonly Row[]> {
     await this.prepare(call)
     const run: RunSql = (sql, parameters = []) =>

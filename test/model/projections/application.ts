@@ -3,6 +3,7 @@ import { sleep } from '../../../src/blocks/core/block-context.ts'
 import { hasCode } from '../../../src/blocks/core/classify-error.ts'
 import type { EventStore } from '../../../src/blocks/event-store/event-store.ts'
 import type { Projection } from '../../../src/blocks/projection/projection.ts'
+import { DureError } from '../../../src/foundation/errors.ts'
 import { HOUR_MS, ignore } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { Violation, verify } from '../harness/verify.ts'
@@ -18,6 +19,21 @@ export const projections: Feature<Setup, Operation> = {
   create: (world, drawn) => new Ledger(world, drawn),
 }
 
+/** Marks the reads of a replay. It is never aborted. */
+const REPLAY = new AbortController().signal
+
+/** Makes each page of a replay lose its snapshot after one row, as if etcd were compacted meanwhile. */
+function expireReplays({ store }: Dure): void {
+  const range = store.range.bind(store)
+  store.range = async function* (keys, options) {
+    const expires = options?.signal === REPLAY
+    for await (const row of range(keys, options)) {
+      yield row
+      if (expires) throw new DureError('snapshot-expired', 'the history was compacted')
+    }
+  }
+}
+
 /** An event store with a projection. The `changed` release raises its version, and the `faulty` one throws. */
 class Ledger implements Application<Operation> {
   readonly waitMsMax = 120_000
@@ -31,6 +47,7 @@ class Ledger implements Application<Operation> {
   constructor(world: World, drawn: Setup) {
     this.#world = world
     this.#setup = drawn
+    expireReplays(world.observer)
     const from = this.#ledger(world.observer)
     this.#reader = world.observer.projection('applied', { from, version: 1, handle: ignore })
   }
@@ -61,7 +78,11 @@ class Ledger implements Application<Operation> {
           return this.#ledger(this.#world.producers[producer]!).decide(stream, () => ids)
         })
         await Promise.all(decisions)
-        const events = this.#ledger(this.#world.observer).read({ from: `${log.length}`, follow: false })
+        const events = this.#ledger(this.#world.observer).read({
+          from: `${log.length}`,
+          follow: false,
+          signal: REPLAY,
+        })
         for await (const { key, data } of events) log.push({ stream: key, id: data })
         return
       }
