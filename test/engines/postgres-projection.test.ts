@@ -22,11 +22,11 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
   const TABLE = 'create table sale (id int primary key, note text)'
 
   /** A new store, and the projection `name` from it. */
-  function setUp(name: string) {
+  function setUp(name: string, url = server.url) {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
     const dure = new Dure(store, undefined, { logger: recordingLogger() })
-    const into = postgres(server.url)
+    const into = postgres(url)
     onTestFinished(() => dure.close().then(() => into.close()))
     const from = dure.topic<string>('statements')
     const projection = (version: number, create = TABLE, onTrouble = (_: { error: string }) => {}) =>
@@ -59,6 +59,45 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
       },
     }
   }
+
+  test('a new version may not write to the live tables', async () => {
+    const { from, deploy, refusal, query } = setUp('qualified')
+    const create = 'create table sale (id int)'
+    await deploy(1, create)
+    await from.publish('insert into qualified.sale values (7)')
+    expect(await refusal(2, create)).toContain('wrote to qualified.sale')
+    expect(await query('select id from qualified.sale')).toEqual([{ id: 1 }])
+  })
+
+  test('the switch does not keep readers waiting behind a long query', async () => {
+    const { deploy, refusal, query } = setUp('busy')
+    await deploy(1)
+    await query('create view busy_report as select * from busy.sale')
+    const report = new pg.Client(server.url)
+    await report.connect()
+    onTestFinished(() => report.end())
+    await report.query('begin; select * from busy_report')
+    expect(await refusal(2)).toContain('view busy_report')
+    expect(await query('select id from busy_report')).toEqual([{ id: 1 }])
+    await report.query('commit')
+    await deploy(2)
+  })
+
+  test('a projection restarts with its schema first on the search path', async () => {
+    const { deploy, query } = setUp('front', `${server.url}?options=-csearch_path%3Dfront,public`)
+    await deploy(1)
+    await deploy(1)
+    expect(await query('select id from sale')).toHaveLength(2)
+  })
+
+  test('a new version replaces a dropped schema, and its transactions cannot stay idle', async () => {
+    const { from, deploy, query } = setUp('dropped')
+    await deploy(1)
+    await query('drop schema dropped cascade')
+    await from.publish(`update sale set note = current_setting('idle_in_transaction_session_timeout')`)
+    await deploy(2)
+    expect(await query('select note from dropped.sale where id = 1')).toEqual([{ note: '25s' }])
+  })
 
   test('a new version keeps views, grants and extensions, and only the old objects are dropped', async () => {
     const { from, deploy, query, removeOlder } = setUp('kept')

@@ -34,6 +34,8 @@ export interface ProjectionTarget<Access> {
   checkpoint(version: number): Promise<Checkpoint>
   /** For a target outside the store: throws if the checkpoint is another store's, and else retains its events. */
   attach?(version: number): Promise<void>
+  /** For a target outside the store: whether the store records progress of a version that this target lacks. */
+  isBuiltElsewhere?(version: number): Promise<boolean>
   /** Applies a batch. Returns false, and changes nothing, if the checkpoint has changed since `after` was read. */
   apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
   /** Makes this version live, unless a newer one already is. */

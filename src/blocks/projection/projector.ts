@@ -40,6 +40,8 @@ const SHORT_ROUNDS = 10
 const TIMEOUT: Backoff = { firstMs: 5_000, maxMs: 10 * 60_000 }
 /** How long a newer live version may leave events unapplied before the process of an older one reports it. */
 const ABANDONED_AFTER_MS = 60_000
+/** A batch that exceeds its time limit by this much is reported. An SQL target does not interrupt a handler. */
+const OVERDUE_MS = 30_000
 const TRACE_AGE_MS_MAX = 60_000
 
 /**
@@ -194,7 +196,7 @@ export class Projector<Data, Access> {
 
   /** Waits for an event that the newer live version has not applied, and reports if that version then stands still. */
   async #watchNewer(live: number, { signal }: Claim): Promise<void> {
-    const { name, version, source, target, onTrouble } = this.#options
+    const { version, source, target } = this.#options
     const { position: from = [0], topic = source.name } = await target.checkpoint(live)
     for await (const _ of source.log.read(topic, { from, signal })) break
     await pause(this.#context.runtime, ABANDONED_AFTER_MS, signal)
@@ -205,6 +207,11 @@ export class Projector<Data, Access> {
       'unavailable',
       `version ${live} is live but applies no events, and this process has version ${version}: after a rollback, raise the version to ${live + 1}`,
     )
+    this.#reportStalled(error)
+  }
+
+  #reportStalled(error: DureError): void {
+    const { name, onTrouble } = this.#options
     const where = `projection ${name}`
     if (!this.#isStuck)
       reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'is not updated' })
@@ -314,11 +321,21 @@ export class Projector<Data, Access> {
     const quickUntilMs = clock.monotonicMs() + QUICK_MS
     let isQuick = false
     let handling: LogEvent | undefined
+    const timeoutMs = backoffMs(TIMEOUT, this.#timeouts)
+    const overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, () => {
+      const cause = handling
+        ? `handle has not returned for event ${handling.id}`
+        : 'the database has not responded'
+      this.#reportStalled(new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`))
+    })
+    // After a shutdown, the timer must not keep the process alive.
+    const cancel = (): void => overdue.cancel()
+    leadership.signal.addEventListener('abort', cancel)
     try {
       const isApplied = await target.apply(version, {
         after: checkpoint,
         next: { topic: source.name, position, origin: checkpoint.origin, last },
-        timeoutMs: backoffMs(TIMEOUT, this.#timeouts),
+        timeoutMs,
         leadership,
         handle: async (access) => {
           let reached = from
@@ -357,6 +374,9 @@ export class Projector<Data, Access> {
         throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
       }
       return this.#applyHalves(events, from, leadership)
+    } finally {
+      cancel()
+      leadership.signal.removeEventListener('abort', cancel)
     }
   }
 

@@ -1,3 +1,4 @@
+import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -6,7 +7,7 @@ import { BackgroundTask } from '../core/background-task.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
-import { monitorOf } from '../core/monitor.ts'
+import { monitorOf, reportTrouble } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { EventStore } from '../event-store/event-store.ts'
@@ -36,6 +37,8 @@ export interface ProjectionSource<Data> {
 }
 
 const PROBE_TIMEOUT_MS = 1_000
+/** Longer than a failover, after which this process would have started its own target. */
+const COMPARE_TARGET_AFTER_MS = 30_000
 const NAME_CHARACTERS_MAX = 50
 
 export function checkSource<Data>(
@@ -94,7 +97,24 @@ export async function runProjection<Data, Access>(
   const candidate = elect(context, context.session, election, (claim) => projector.run(claim), {}, task)
   const { closables } = monitorOf(context)
   closables.add(candidate)
+  const compareTarget = async (): Promise<void> => {
+    // The leader reports an unreachable store or database.
+    if (!(await target.isBuiltElsewhere?.(version).catch(() => false))) return
+    const error = new DureError(
+      'invalid',
+      'it is built in another database: use one projection name for each database',
+    )
+    reportTrouble(context, options.onTrouble, {
+      kind: 'stuck',
+      where: `projection ${name}`,
+      error,
+      summary: 'is not updated',
+    })
+  }
+  const timer =
+    target.isBuiltElsewhere && context.runtime.timer(COMPARE_TARGET_AFTER_MS, () => void compareTarget())
   void candidate.ended.finally(() => {
+    timer?.cancel()
     closables.delete(candidate)
     task.close()
   })

@@ -116,6 +116,16 @@ export async function switchSchemas(
   await execute(sql, statements, 'change or drop that object, so that the new version can go live')
 }
 
+/** Throws if this transaction wrote to the live tables. The version under construction would lack those rows. */
+export async function refuseWritesTo(sql: SqlTransaction, live: string): Promise<void> {
+  const statement = `select relname from pg_locks join pg_class on oid = relation where pid = pg_backend_pid()
+    and mode = 'RowExclusiveLock' and relkind in ('r', 'p') and relnamespace = to_regnamespace(quote_ident($1))`
+  const [table] = (await sql.query(statement, [live])).rows
+  if (table === undefined) return
+  const message = `a version that is not live wrote to ${live}.${table.relname}: name the table without its schema in create and handle`
+  throw new DureError('invalid', message)
+}
+
 /** An extension exists once in a database, so the next version needs it outside the schema of the previous one. */
 export async function shareExtensions(sql: SqlTransaction, schema: string): Promise<void> {
   const statement = `select format('alter extension %I set schema public', extname) as statement
@@ -155,6 +165,10 @@ async function execute(
 ): Promise<void> {
   for (const { statement } of rows) {
     await sql.query(String(statement), []).catch((cause: { readonly code?: string }) => {
+      if (cause.code === '55P03') {
+        const message = `the new version goes live when other transactions allow it to ${statement}`
+        throw new DureError('unavailable', message, { cause, retryable: true })
+      }
       // Only these SQLSTATE classes concern the object. Others, such as a deadlock, may be transient.
       if (!/^(42|0A)/.test(cause.code ?? '')) throw cause
       throw new DureError('invalid', `cannot ${statement} (${errorText(cause)}): ${advice}`, { cause })

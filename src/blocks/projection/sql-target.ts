@@ -21,6 +21,7 @@ import {
   dependentsOf,
   grantsOf,
   listOf,
+  refuseWritesTo,
   shareExtensions,
   switchSchemas,
 } from './sql-schema.ts'
@@ -35,6 +36,11 @@ const TABLE = 'dure_projection'
  */
 const ENTER_SCHEMA_SQL = `select set_config('search_path', array_to_string(array[quote_ident($1), 'public'] ||
   array(select quote_ident(name) from unnest(current_schemas(false)) as name where name <> $2), ', '), true)`
+
+/** How long a transaction may be idle. PostgreSQL then ends it, so that the locks of a lost host do not stop its successor. */
+const IDLE_MS = 20_000
+/** Readers queue behind a statement that waits for a table lock, so it must not wait for a long query. */
+const LOCK_TIMEOUT_SQL = `set local lock_timeout = '1s'`
 
 export type Create = (sql: SqlTransaction) => unknown
 
@@ -93,6 +99,11 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return checkpoint
   }
 
+  async isBuiltElsewhere(version: number): Promise<boolean> {
+    const copy = await this.#context.store.get(sqlCheckpointKey(this.#name, version))
+    return copy.exists && (await this.checkpoint(version)).position === undefined
+  }
+
   async attach(version: number): Promise<void> {
     const { store, runtime } = this.#context
     const key = storeIdKey(this.#name)
@@ -104,9 +115,12 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       await store.put(sqlCheckpointKey(this.#name, version), encodeCheckpoint({ topic, position }))
   }
 
-  async apply(version: number, { after, next, handle }: ProjectionBatch<SqlTransaction>): Promise<boolean> {
+  async apply(
+    version: number,
+    { after, next, handle, timeoutMs }: ProjectionBatch<SqlTransaction>,
+  ): Promise<boolean> {
     await this.#ensureTable()
-    const isApplied = await this.#database.transaction(async (sql) => {
+    const isApplied = await this.#locking(IDLE_MS + timeoutMs, async (sql) => {
       const rowKey = [this.#name, version]
       if (after.token === undefined) {
         // The first batch inserts this version's checkpoint row. A concurrent transaction blocks on the insert, and
@@ -127,6 +141,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
       if (after.token === undefined) await createSafely(sql, () => this.#create(sql))
       await handle(sql)
+      if (row.is_live !== 'true') await refuseWritesTo(sql, this.#schemaOf(version, true))
       const leave = `select set_config('search_path', $1, true),
         pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
       const hasCreated = Number((await sql.query(leave, [row.path])).rows[0]!.created) > 0
@@ -152,13 +167,16 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   }
 
   async promote(version: number): Promise<void> {
-    await this.#database.transaction(async (sql) => {
+    await this.#locking(IDLE_MS, async (sql) => {
       const statement = `select version from ${TABLE} where name = $1 and is_live for update`
       const [before] = (await sql.query(statement, [this.#name])).rows
       if (Number(before?.version ?? 0) >= version) return
       const live = this.#schemaOf(version, true)
       const next = this.#schemaOf(version, false)
-      if (before === undefined) await sql.query(`alter schema "${next}" rename to "${live}"`, [])
+      await sql.query(LOCK_TIMEOUT_SQL, [])
+      const isDropped =
+        (await sql.query('select 1 from pg_namespace where nspname = $1', [live])).rows.length === 0
+      if (before === undefined || isDropped) await sql.query(`alter schema "${next}" rename to "${live}"`, [])
       else {
         const previous = Number(before.version)
         const created = await this.#read(sql, previous)
@@ -185,7 +203,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       [this.#name, live ?? 0],
     )
     for (const { version } of rows) {
-      await this.#database.transaction(async (sql) => {
+      await this.#locking(IDLE_MS, async (sql) => {
         const schema = this.#schemaOf(Number(version), false)
         const foreign = await this.#foreignObjects(sql, Number(version))
         if (foreign.length > 0)
@@ -193,6 +211,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
             `the schema ${schema} is kept, because the application may own ${listOf(foreign)}`,
             'drop the schema when you no longer need them',
           )
+        await sql.query(LOCK_TIMEOUT_SQL, [])
         await sql.query(`drop schema if exists "${schema}" cascade`, [])
         await sql.query(`delete from ${TABLE} where name in ($1, $1 || '/metadata') and version = $2`, [
           this.#name,
@@ -238,6 +257,14 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return isLive ? name : `${name}_v${version}`
   }
 
+  /** Runs a transaction that takes locks. */
+  #locking<Result>(idleMs: number, run: (sql: SqlTransaction) => Promise<Result>): Promise<Result> {
+    return this.#database.transaction(async (sql) => {
+      await sql.query(`set local idle_in_transaction_session_timeout = ${Math.ceil(idleMs)}`, [])
+      return run(sql)
+    })
+  }
+
   async #query(statement: string, values: unknown[]): Promise<readonly Readonly<Record<string, unknown>>[]> {
     await this.#ensureTable()
     return this.#database.transaction(async (sql) => (await sql.query(statement, values)).rows)
@@ -245,7 +272,14 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
 
   async #ensureTable(): Promise<void> {
     if (this.#hasTable) return
-    await this.#database.transaction(async (sql) => {
+    await this.#locking(IDLE_MS, async (sql) => {
+      // `if not exists` checks only the first schema of the search path, which may by now be that of a projection.
+      const finds = async (query: string): Promise<boolean> => (await sql.query(query, [])).rows.length > 0
+      if (
+        (await finds(`select 1 where has_table_privilege(to_regclass('${TABLE}'), 'select')`)) &&
+        (await finds(`select 1 from ${TABLE} where replace(name, '-', '_') = current_schema()`))
+      )
+        return
       // Take an advisory lock first, because concurrent `create table if not exists` statements can conflict.
       await sql.query('select pg_advisory_xact_lock(hashtextextended($1, 0))', [TABLE])
       const columns =

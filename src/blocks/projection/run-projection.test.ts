@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest'
+import { internal } from '../../foundation/internal.ts'
+import { sleep } from '../core/block-context.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import type { ProjectionTarget } from './projection-target.ts'
+import { runProjection } from './run-projection.ts'
+
+test.each([
+  { isElsewhere: false, error: 'handle has not returned' },
+  { isElsewhere: true, error: 'built in another database' },
+])('a target outside the store that stands still is reported: $error', ({ isElsewhere, error }) =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const { dure } = start({ logger: recordingLogger() })
+    const from = dure.topic('sales')
+    if (!isElsewhere) await from.publish(1)
+    const target: ProjectionTarget<void> = {
+      live: async () => 1,
+      checkpoint: async () => ({ token: 0, position: [0] }),
+      apply: (_, { handle }) => handle().then(() => true),
+      isBuiltElsewhere: async () => isElsewhere,
+      async promote() {},
+      async removeOlder() {},
+    }
+    const errors: string[] = []
+    await using _running = await runProjection(dure[internal].topicContext(), 'sold', {
+      from,
+      version: 1,
+      target,
+      handle: () => sleep(runtime, 50_000),
+      onTrouble: (trouble) => void errors.push(trouble.error),
+    })
+    await sleep(runtime, 60_000)
+    expect(errors).toEqual([expect.stringContaining(error)])
+  }),
+)
