@@ -1,6 +1,6 @@
 import { startCollector } from '../blocks/blob/collect.ts'
 import { CacheState } from '../blocks/cache/cache-state.ts'
-import type { BlockContext } from '../blocks/core/block-context.ts'
+import { type BlockContext, pause } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { logOf, monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/stream-writer.ts'
@@ -137,6 +137,13 @@ export class Components {
     const graceMs = startMs + timeoutMs - clock.monotonicMs()
     if (this.caches.size > 0)
       await Promise.all([...this.caches.values()].map((cache) => cache.close(graceMs)))
+    const { publishes } = monitorOf(this.context)
+    const flushMs = startMs + timeoutMs - clock.monotonicMs()
+    if (publishes.size > 0 && flushMs > 0) {
+      const flushed = new AbortController()
+      void Promise.allSettled(publishes).then(() => flushed.abort())
+      await pause(this.context.runtime, flushMs, flushed.signal)
+    }
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
     const leftMs = Math.max(

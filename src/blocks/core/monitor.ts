@@ -11,6 +11,8 @@ export class Monitor {
   readonly workers = new Set<{ readonly health: WorkerHealth }>()
   /** The workers that `dure.close` shuts down. */
   readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
+  /** The `publish` calls in flight, for which `dure.close` waits. */
+  readonly publishes = new Set<Promise<unknown>>()
 
   constructor(logger: Logger | undefined) {
     this.log = new Log(logger)

@@ -1,7 +1,8 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
-import { isAtLeast, later, positionFromText } from '../../ports/event-log/position.ts'
+import { isAtLeast, later } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Closable } from '../core/graceful-close.ts'
@@ -15,6 +16,7 @@ import {
 import type { Entry } from '../keyspace/entry.ts'
 import type { Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry, ListOptions } from '../keyspace/list-options.ts'
+import { parseCursor } from '../topic/cursor.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { Transactions } from '../transaction/transact.ts'
@@ -117,7 +119,7 @@ export class Projection<Data, Row> {
    * ```
    */
   async upTo(cursor: string, options?: AwaitOptions): Promise<void> {
-    const wanted = positionFromText(cursor)
+    const wanted = parseCursor(sourceOf(this.#options)[internal].log, cursor)
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
       poll: async (call) => {

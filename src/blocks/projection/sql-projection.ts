@@ -3,7 +3,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
-import { isAtLeast, positionFromText } from '../../ports/event-log/position.ts'
+import { isAtLeast } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
@@ -12,6 +12,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
+import { parseCursor } from '../topic/cursor.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
@@ -107,7 +108,7 @@ export class SqlProjection<Data> {
     cursor: string,
     { waitMs = Number.POSITIVE_INFINITY, signal }: AwaitOptions = {},
   ): Promise<void> {
-    const wanted = positionFromText(cursor)
+    const wanted = parseCursor(sourceOf(this.#options)[internal].log, cursor)
     const { clock } = this.#context.runtime
     const untilMs = clock.monotonicMs() + waitMs
     for (let poll = 0; ; poll++) {

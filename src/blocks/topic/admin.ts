@@ -6,6 +6,7 @@ import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-valu
 import type { BlockContext } from '../core/block-context.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
+import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { PublishedEvent } from './event.ts'
 import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
@@ -39,20 +40,23 @@ interface EventPageOptions extends CallOptions {
   readonly from: string
   readonly key?: string | undefined
   readonly limit: number
+  /** Where to log a cursor that does not fit the topic. */
+  readonly context?: BlockContext
 }
 
 /** Reads one page of events with bounded work. Data that is not JSON is returned as a string. */
 export async function readEventPage(
   log: EventLog,
   topic: string,
-  { from, key, limit, ...call }: EventPageOptions,
+  { from, key, limit, context, ...call }: EventPageOptions,
 ): Promise<Page<PublishedEvent<unknown>>> {
   const { start, end } = await log.extent(topic, call)
   const latest = later(
     start,
     end.map((offset) => offset - limit),
   )
-  let position = from === 'start' ? start : from === 'latest' ? latest : positionFromText(from)
+  const warn = context && ((message: string): void => warnOfCursor(context, topic, message))
+  let position = from === 'start' ? start : from === 'latest' ? latest : resumeAt(log, from, end, warn)
   const items: PublishedEvent<unknown>[] = []
   let [scanned, sizeBytes] = [0, 0]
   for await (const events of log.read(topic, { from: position, to: end, signal: call.signal })) {

@@ -1,4 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -34,6 +35,24 @@ export async function hasStreams(
     if (!hasCode(error, 'forbidden')) throw error
   }
   return false
+}
+
+const isUnused = (end: LogPosition): boolean => end.every((offset) => offset === 0)
+
+/** A remote consumer gives only a name. It means an event store, unless an external topic of that name is in use. */
+export async function logOfConsumer({ store, log }: TopicContext, name: string): Promise<EventLog> {
+  if (log instanceof StoredEventLog) return log
+  const isEventStore = reserved.get(store)?.has(name) || (await hasStreams(store, name))
+  return isEventStore && isUnused((await log.extent(name)).end) ? new StoredEventLog(store) : log
+}
+
+/** Warns the reader of an unused external topic if this client has declared an event store of that name. */
+export function warnIfEventsAreStored(context: TopicContext, topic: string, end: LogPosition): void {
+  const { store, log } = context
+  if (log instanceof StoredEventLog || !reserved.get(store)?.has(topic) || !isUnused(end)) return
+  const where = `topic ${topic}`
+  const message = `${where}: the events of the event store ${topic} are not in Kafka: to receive them, call its own subscribe or read`
+  logOf(context).warnOnce({ event: 'topic-split', where }, message)
 }
 
 /** Warns of a publish if this client has declared an event store that uses the topic. */

@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -217,4 +218,44 @@ test('close keeps its timeout while the relay waits for the log, and the event s
     expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(2_000)
     const topic = start({ events }).dure.topic('orders')
     await eventually(async () => (await all(topic.read({ follow: false }))).length, 1)
+  }))
+
+test('reading from a cursor of publish warns that it covers one partition', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const topic = start({ events: new ExternalLog({ partitions: 3 }), logger }).dure.topic('numbers')
+    for (let number = 0; number < 20; number++) await topic.publish(number)
+    const read = (from: string) => all(topic.read({ from, follow: false }))
+    await read((await read('start')).at(-1)!.cursor)
+    expect(logger.events()).toEqual([])
+    await read((await topic.publish(20)).cursor)
+    expect(logger.events()).toEqual(['cursor-mismatch'])
+  }))
+
+test('a stored topic refuses a cursor of Kafka, and warns of one beyond its end', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const from = dure.topic('numbers')
+    await from.publish(1)
+    await expect(all(from.read({ from: '1.4', follow: false }))).rejects.toThrow('from Kafka')
+    await expect(from.trim({ upTo: '1.4' })).rejects.toThrow('from Kafka')
+    await expect(dure.projection('sum', { from, version: 1, handle() {} }).upTo('1.4')).rejects.toThrow(
+      'from Kafka',
+    )
+    await all(from.read({ from: '2', follow: false }))
+    expect(logger.events()).toEqual(['cursor-mismatch'])
+  }))
+
+test('a remote consumer receives the events of an event store, and a reader of the external topic is warned', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ events: new ExternalLog(), logger })
+    await dure.eventStore('carts', { initial: 0, evolve: () => 0 }).decide('c-1', () => ['added'])
+    const poll = { limit: 1, waitMs: 5_000, leaseMs: 5_000 }
+    expect(
+      await dure[internal].remoteConsumers.receive('carts', 'audit', { from: 'start' }, poll),
+    ).toMatchObject([{ event: { data: 'added' } }])
+    await all(dure.topic('carts').read({ follow: false }))
+    expect(logger.events()).toEqual(['topic-split'])
   }))

@@ -5,6 +5,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
+import { resumeAt } from './cursor.ts'
 import { hasStreams } from './event-store-topic.ts'
 import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
@@ -243,4 +244,15 @@ async function groupState(
     oldestAtMs:
       pendingAtMs.length === 0 ? undefined : pendingAtMs.reduce((left, right) => Math.min(left, right)),
   }
+}
+
+/** Returns the range that a read covers. `from` is `start`, `now` or a cursor. */
+export async function rangeToRead(
+  log: EventLog,
+  topic: string,
+  from: string,
+  warn: (message: string) => void,
+): Promise<LogExtent> {
+  const { start, end } = await log.extent(topic)
+  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, from, end, warn), end }
 }

@@ -7,7 +7,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { after, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -20,6 +20,7 @@ import { checkWriteAccess } from '../core/check-write-access.ts'
 import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
+import { monitorOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/open-transaction/open-transaction.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
@@ -27,8 +28,9 @@ import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
+import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { Event, PublishedEvent } from './event.ts'
-import { warnIfReserved } from './event-store-topic.ts'
+import { warnIfEventsAreStored, warnIfReserved } from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
 import { createGroup } from './group/storage/create-group.ts'
@@ -193,13 +195,20 @@ export class Topic<Data> {
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
     if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey })
     if (tx === undefined && idempotencyKey !== undefined) this.#checkSupportsIdempotencyKeys()
-    return inSpan(this.#context, messageSpan('publish', this.name), async () => {
+    const publishing = inSpan(this.#context, messageSpan('publish', this.name), async () => {
       const event = await this.#createEvent(data)
       if (tx !== undefined)
         return publishInSql(this.#context, this.name, event, { ...call, tx, idempotencyKey })
       const appended = await this.#publisher.publish(event, call, idempotencyKey)
       return { cursor: positionToText(after([], appended)) }
     })
+    const { publishes } = monitorOf(this.#context)
+    publishes.add(publishing)
+    try {
+      return await publishing
+    } finally {
+      publishes.delete(publishing)
+    }
   }
 
   /**
@@ -236,6 +245,7 @@ export class Topic<Data> {
     const { subscribing } = GroupSessions.of(context, context.session)
     await subscribing.run(async () => {
       const extent = await context.log.extent(this.name)
+      warnIfEventsAreStored(context, this.name, extent.end)
       const rows = new GroupRows(this.name, group)
       const isExternal = !(context.log instanceof StoredEventLog)
       const start = from === 'start' ? extent.start : extent.end
@@ -287,7 +297,9 @@ export class Topic<Data> {
     const { from = 'start', follow = true, signal } = options
     const { log } = this.#context
     const { start, end } = await log.extent(this.name)
-    let next: LogPosition = from === 'start' ? start : positionFromText(from)
+    warnIfEventsAreStored(this.#context, this.name, end)
+    const warn = (message: string): void => warnOfCursor(this.#context, this.name, message)
+    let next: LogPosition = from === 'start' ? start : resumeAt(log, from, end, warn)
     const to = follow ? undefined : end
     for await (const events of log.read(this.name, { from: next, to, signal })) {
       for (const event of events) {

@@ -8,6 +8,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { appliedByAllProjections } from '../core/rows/projection-checkpoints.ts'
+import { parseCursor } from './cursor.ts'
 import { GroupRows, SLOTS } from './group/storage/group-rows.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -73,7 +74,7 @@ export async function trimTopic(
     refuseArgument('trim was called without a limit', 'set olderThanMs, or upTo with a cursor')
   if (olderThanMs !== undefined && !(olderThanMs >= 0))
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
-  const limit = upTo === undefined ? undefined : positionFromText(upTo)
+  const limit = upTo === undefined ? undefined : parseCursor(log, upTo)
   const { start, end } = await log.extent(topic)
   let before = await handledBefore(limit === undefined ? end : earlier(end, limit), start)
   if (countBetween(start, before) === 0) return 0

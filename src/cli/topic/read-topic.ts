@@ -1,7 +1,7 @@
-import { isInExternalLog } from '../../blocks/topic/inspect.ts'
+import { isInExternalLog, rangeToRead } from '../../blocks/topic/inspect.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { after, positionToText } from '../../ports/event-log/position.ts'
 import { printable } from '../../terminal/style.ts'
 import { jsonLine, showValue } from '../../terminal/value.ts'
 import { type CommandContext, say, writeData } from '../command-context.ts'
@@ -29,9 +29,8 @@ export async function readTopic(
       (await isInExternalLog(store, log, topic, { timeoutMs: options.timeoutMs }))
     )
       say(context, `the events of ${topic} are in Kafka: pass --kafka to read them`)
-    const { start, end } = await log.extent(topic)
-    let next =
-      options.from === 'start' ? start : options.from === 'now' ? end : positionFromText(options.from)
+    const { start, end } = await rangeToRead(log, topic, options.from, (message) => say(context, message))
+    let next = start
     let count = 0
     for await (const events of log.read(topic, { from: next, to: follow ? undefined : end, signal })) {
       for (const event of events) {

@@ -1,4 +1,5 @@
 import type { Dure } from '../../../src/app/dure.ts'
+import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
 import type { Topic } from '../../../src/blocks/topic/topic.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY_MS } from '../harness/draw.ts'
@@ -103,6 +104,14 @@ class TopicsApplication implements Application<Operation> {
       deliveries.push({ name: `event ${number} in ${name}`, key, isDuplicate, behaviour, attempts: [] })
     const dure = this.#world.producers[producer]!
     if (isInTransaction) await dure.transact((tx) => this.#topicOf(dure).publish(number, { ...options, tx }))
+    else if (number % 5 === 4) await this.#publishAndExit(number, options)
     else await this.#topicOf(dure).publish(number, options)
+  }
+
+  /** A script closes its client while the call is in flight. */
+  async #publishAndExit(number: number, options: PublishOptions): Promise<void> {
+    const { dure, connection } = await this.#world.spawn(`script-${number}`)
+    await Promise.all([this.#topicOf(dure).publish(number, options), dure.close({ timeoutMs: 30_000 })])
+    connection.kill()
   }
 }

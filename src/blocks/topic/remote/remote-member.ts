@@ -11,6 +11,7 @@ import { errorText } from '../../core/error-text.ts'
 import { type Closable, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Event } from '../event.ts'
+import { logOfConsumer } from '../event-store-topic.ts'
 import { type GroupRows, slotOf } from '../group/storage/group-rows.ts'
 import type { SubscribeOptions } from '../subscribe-options.ts'
 import { type Subscription, Topic } from '../topic.ts'
@@ -150,14 +151,16 @@ export class RemoteMember {
     this.#breaker = breaker
     const remote = { breaker, withdraw: (slot: number) => this.#withdrawOffers(slot) }
     // The application's handler runs in the remote consumer, so `around` does not apply.
-    this.#subscription = new Topic({ ...context, remote, around: undefined }, rows.topic).subscribe(
-      rows.group,
-      (event) => this.#handle(event),
-      {
-        ...options,
-        concurrency: CONCURRENCY,
-        onError: RemoteError.actionOf,
-      },
+    this.#subscription = logOfConsumer(context, rows.topic).then((log) =>
+      new Topic({ ...context, log, remote, around: undefined }, rows.topic).subscribe(
+        rows.group,
+        (event) => this.#handle(event),
+        {
+          ...options,
+          concurrency: CONCURRENCY,
+          onError: RemoteError.actionOf,
+        },
+      ),
     )
     this.#deliveries = new OpenDeliveries(context, rows)
     this.#forwarded = new ForwardedPolls(context, rows, () => void this.#respondToOthers())

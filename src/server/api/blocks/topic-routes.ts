@@ -259,7 +259,8 @@ export const topicRoutes: readonly Route[] = [
     async handle({ dure, overview, params: { topic }, query: { cursor, key, limit }, call }) {
       await refuseExternalTopic(overview, topic, call)
       const log = await logOf(dure.store, dure[internal].log, topic, call)
-      const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, ...call })
+      const { context } = overview[internal]
+      const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, context, ...call })
       return { items: items.map(snakeCased), next: next ?? null }
     },
   }),
