@@ -260,7 +260,9 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   /** Runs a transaction that takes locks. */
   #locking<Result>(idleMs: number, run: (sql: SqlTransaction) => Promise<Result>): Promise<Result> {
     return this.#database.transaction(async (sql) => {
-      await sql.query(`set local idle_in_transaction_session_timeout = ${Math.ceil(idleMs)}`, [])
+      // PGlite has a single session, which must not be ended.
+      const statement = `select set_config('idle_in_transaction_session_timeout', $1, true) where version() !~* 'emscripten'`
+      await sql.query(statement, [String(Math.ceil(idleMs))])
       return run(sql)
     })
   }
