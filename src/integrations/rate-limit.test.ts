@@ -76,7 +76,7 @@ describe.for(Object.keys(apps))('%s', (name) => {
       ...[
         { user: 'a', cost: '0' },
         { user: 'b'.repeat(500), cost: '2' },
-        { user: 'b', cost: '3' },
+        { user: 'b', cost: '-1' },
       ],
     ]
     for (const headers of [...requests, { cost: '2' }, {}] as typeof requests)
@@ -85,6 +85,14 @@ describe.for(Object.keys(apps))('%s', (name) => {
     const refused = await get({ user: 'a' })
     expect(Number(refused.headers.get('retry-after')) / 3_600).toBeCloseTo(1, 1)
     expect(await refused.text()).toBe('Too Many Requests')
+  })
+
+  test('a cost above the count gets 429 without Retry-After, and takes nothing', async () => {
+    const get = await apps[name]!(setUp().limiter, true)
+    const refused = await get({ cost: '3' })
+    expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, null])
+    expect(await refused.text()).toContain('costs 3 units, but the rate limit is 2')
+    expect((await get({ cost: '2' })).status).toBe(200)
   })
 
   test.for([false, true])('an outage is logged once (failOpen: %s)', async (failOpen) => {

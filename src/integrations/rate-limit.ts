@@ -53,7 +53,7 @@ export function rateLimitCheck<Request>(
       `rateLimit expects a limiter first, but got ${described(limiter)}`,
       'pass what `dure.limiter` returns',
     )
-  const { context } = limiter[internal]
+  const { context, rate } = limiter[internal]
   checkOptionNames(context, options, { call: 'rateLimit', names: optionNames })
   const { key: keyOf, cost: costOf = () => 1, failOpen = false, timeoutMs } = options
   if (typeof keyOf !== 'function')
@@ -72,6 +72,9 @@ export function rateLimitCheck<Request>(
       onNoKey(request)
       return undefined
     }
+    // The client often determines the cost. No wait would help it, so the response has no Retry-After.
+    if (Number.isInteger(cost) && cost > rate.count)
+      return refusal(429, `The request costs ${cost} units, but the rate limit is ${rate.count}: split it`)
     try {
       const { isAllowed, retryAfterMs } = await limiter.take(key, { cost, timeoutMs })
       task.succeeded()
