@@ -24,6 +24,8 @@ import {
 const BROKEN_RETRY_MS = 10 * 60_000
 /** A missed occurrence checks for the end of the previous job after a tenth of that job's age, within these bounds. */
 const BACKLOG_POLL_MS = { min: 250, max: 30_000 } as const
+/** A backlog that was not checked for this long had no worker. */
+const OUTAGE_MS = 2 * BACKLOG_POLL_MS.max
 
 export interface Firing {
   readonly context: BlockContext
@@ -162,7 +164,11 @@ function advance(
     }
   if (overlaps && state.backlog !== undefined && dueAt <= state.backlog.untilAt) {
     const { min, max } = BACKLOG_POLL_MS
-    return { ...planned({}), retryInMs: Math.min(Math.max((nowMs - state.backlog.addedAt) / 10, min), max) }
+    const backlog = { ...state.backlog, checkedAt: nowMs }
+    return {
+      ...planned({ backlog }),
+      retryInMs: Math.min(Math.max((nowMs - backlog.addedAt) / 10, min), max),
+    }
   }
   if (overlaps) return planned({ ...passed, skipped: skipped + 1 })
   const job = jobOf(queue, definition, occurrenceId(rows.id, dueAt), leftMs)
@@ -172,11 +178,12 @@ function advance(
 
 /**
  * The backlog once a job is added at `nowMs`. The occurrences that are already due did not overlap with that job, so
- * they wait for it. A backlog is never extended, or jobs that outlast the interval would fall ever further behind.
+ * they wait for it. Only another outage extends a backlog, or slow jobs would fall ever further behind.
  */
 export function backlogOf(settings: Settings, { dueAt, backlog }: State, nowMs: number): State['backlog'] {
   if (settings.catchUp !== 'all' || settings.overlap !== 'skip') return undefined
-  return { untilAt: backlog && dueAt <= backlog.untilAt ? backlog.untilAt : nowMs, addedAt: nowMs }
+  const continues = backlog && dueAt <= backlog.untilAt && nowMs - backlog.checkedAt <= OUTAGE_MS
+  return { untilAt: continues ? backlog.untilAt : nowMs, addedAt: nowMs, checkedAt: nowMs }
 }
 
 /**

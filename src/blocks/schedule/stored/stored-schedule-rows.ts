@@ -42,8 +42,13 @@ export interface State extends Progress {
   readonly lastJobId?: string | undefined
   /** The latest job of `runNow`, until an occurrence adds a job. */
   readonly manualJobId?: string | undefined
-  /** The occurrences up to `untilAt` were missed, and run one after another. The latest job was added at `addedAt`. */
-  readonly backlog?: { readonly untilAt: number; readonly addedAt: number } | undefined
+  /**
+   * The occurrences up to `untilAt` were missed, and run one after another. The latest job was added at `addedAt`, and
+   * had not ended at `checkedAt`.
+   */
+  readonly backlog?:
+    | { readonly untilAt: number; readonly addedAt: number; readonly checkedAt: number }
+    | undefined
   /** `fired` counts the occurrences that added a job. `skipped` counts those skipped because of `overlap: 'skip'`. */
   readonly fired?: number | undefined
   readonly skipped?: number | undefined

@@ -391,3 +391,27 @@ test.for([
     expect(logger.events()).toEqual(expected)
   }),
 )
+
+test.for([
+  ['a second outage', 2_000, [1, 2, 3, 4, 5, 6, 7]],
+  ['a long job', 3 * MINUTE, [1, 2, 3, 7]],
+] as const)("catchUp: 'all' with overlap: 'skip' continues after %s", ([cause, firstRunMs, expected]) =>
+  inVirtualTime(async (processes) => {
+    const { schedules, queue, zeroMs } = await setUp(processes)
+    await schedules.put('a', EACH_MINUTE, 'x', { catchUp: 'all', overlap: 'skip' })
+    await processes.sleep(3 * MINUTE)
+    const minutes: number[] = []
+    const work = () =>
+      queue.work(({ id }) => {
+        minutes.push((Date.parse(id.slice(2)) - zeroMs) / MINUTE)
+        return processes.sleep(minutes.length === 1 ? firstRunMs : 2_000)
+      })
+    const worker = await work()
+    await processes.sleep(1_000)
+    if (cause === 'a second outage') await worker.close()
+    await processes.sleep(3 * MINUTE)
+    await work()
+    await processes.sleep(MINUTE)
+    expect(minutes).toEqual(expected)
+  }),
+)
