@@ -286,3 +286,29 @@ test('a worker that claimed one job at a time fills its slots when the units ret
     await sleep(RATE.perMs + 500)
     expect(handler).toHaveBeenCalledTimes(40)
   }))
+
+test('a quota per second is used in full, although costs take time to compute', () =>
+  inVirtualTime(async (processes) => {
+    const { starts, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    await dure.queue('q').addMany(Array(200).fill(1))
+    await work(dure, {
+      limiter: dure.limiter('requests', { count: 20, perMs: 1_000 }),
+      cost: (data) => processes.sleep(400).then(() => data),
+      concurrency: 10,
+      timeoutMs: 1_000,
+    })
+    await processes.sleep(8_000)
+    expect(starts).toHaveLength(160)
+  }))
+
+test.for([undefined, 'a'])('a job whose cost takes longer to compute is not starved (key: %s)', (key) =>
+  inVirtualTime(async (processes) => {
+    const { costs, work } = quotaOf(processes)
+    const { dure } = processes.start()
+    await dure.queue('q').addMany([60, 99, ...Array(20).fill(60)], { key })
+    await work(dure, { concurrency: 4, cost: (data) => processes.sleep(data / 3).then(() => data) })
+    await processes.sleep(5 * RATE.perMs)
+    expect(costs()).toContain(99)
+  }),
+)

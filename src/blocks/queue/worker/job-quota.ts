@@ -42,6 +42,7 @@ export class JobQuota<Data> {
   readonly #running: RunningJobs
   readonly #marking: BackgroundTask
   readonly #stops = new Set<() => void>()
+  #claims = 0
 
   constructor(definition: Definition<Data>, loop: ClaimLoop, running: RunningJobs) {
     const { context, queue } = definition
@@ -62,6 +63,7 @@ export class JobQuota<Data> {
   /** Waits until the job's cost is taken from the limiter, or the job must not start. Never rejects. */
   async admit(claimed: ClaimedJob): Promise<Admission> {
     const { context, queue } = this.#definition
+    const claimIndex = this.#claims++
     const stopped = new AbortController()
     const { signal } = stopped
     const stop = (): void => stopped.abort()
@@ -100,7 +102,7 @@ export class JobQuota<Data> {
       const onWait = (): void => {
         marking ??= mark('waiting')
       }
-      const verdict = await this.line.enter({ job: unstarted, cost, onWait }, signal)
+      const verdict = await this.line.enter({ job: unstarted, cost, claimIndex, onWait }, signal)
       await marking
       if (verdict === 'expire') return { job, dismissal: expiryOf(this.#definition, unstarted) }
       if (verdict === 'start' && marking !== undefined) await mark('running')

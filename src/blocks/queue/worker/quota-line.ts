@@ -17,6 +17,8 @@ const KEYS_PER_COMMIT = 32
 const POLL_MS = 60_000
 /** A job that its key's rate limit delays for longer returns to the queue, so that it does not block other keys. */
 const KEY_WAIT_MS_MAX = 1_000
+/** A worker holds the jobs without a key that the quota allows in this time. Fewer would leave a fast quota partly unused. */
+const PREFETCH_MS = 1_000
 
 export type Verdict = 'start' | 'requeue' | 'expire'
 
@@ -24,6 +26,8 @@ interface Entry {
   /** The job, without its current attempt. */
   readonly job: StoredJob
   readonly cost: number
+  /** The position of the job among the worker's claims. */
+  readonly claimIndex: number
   /** Called when the job cannot start at once. */
   readonly onWait: () => void
 }
@@ -47,7 +51,7 @@ export class QuotaLine {
   readonly #heldBack = new Set<string>()
   #changed = new AbortController()
   #isWaiting = false
-  #startsSinceShortage = Number.POSITIVE_INFINITY
+  #claimsMax = Number.POSITIVE_INFINITY
   /** Stops the worker from claiming after a permanent error, such as a missing role. */
   #hold: Disposable | undefined
 
@@ -79,9 +83,9 @@ export class QuotaLine {
     return isBehind
   }
 
-  /** Drops to 1 when a job without a key lacks units, and doubles while jobs start, so that few have to be requeued. */
+  /** Drops when a job without a key lacks units, and doubles while jobs start, so that few have to be requeued. */
   get claimsMax(): number {
-    return Math.max(1, this.#startsSinceShortage)
+    return Math.max(1, this.#claimsMax)
   }
 
   /** Moves the keys that have started a job to the back, and requeues waiting jobs that keep others from being claimed. */
@@ -92,16 +96,23 @@ export class QuotaLine {
       this.#entries.delete(entry)
       this.#entries.set(entry, leave)
     }
-    this.#startsSinceShortage += started.length
-    if (this.#shortOfUnits.has(undefined)) {
-      this.#startsSinceShortage = 0
-      const keyless = this.#inOrder().filter(({ job }) => job.group === undefined)
-      for (const entry of keyless.slice(1)) this.#entries.get(entry)!('requeue')
-    }
+    this.#claimsMax += started.length
+    if (this.#shortOfUnits.has(undefined)) this.#requeueKeyless()
     if (!this.#options.loop.isFull) return
     for (const [key, own] of groupBy(this.#inOrder(), ({ job }) => job.group))
       if (key !== undefined && own.length > 1 && this.#shortOfUnits.has(key))
         return void this.#entries.get(own.at(-1)!)!('requeue')
+  }
+
+  /** Keeps the earliest claims, because a job whose cost takes long to compute would enter the line last every time. */
+  #requeueKeyless(): void {
+    const { count, perMs } = this.#options.quota.rate
+    const keyless = [...this.#entries.keys()]
+      .filter(({ job }) => job.group === undefined)
+      .sort((left, right) => right.job.priority - left.job.priority || left.claimIndex - right.claimIndex)
+    const costMax = Math.max(1, ...keyless.map(({ cost }) => cost))
+    this.#claimsMax = Math.floor((count * PREFETCH_MS) / perMs / costMax)
+    for (const entry of keyless.slice(this.claimsMax)) this.#entries.get(entry)!('requeue')
   }
 
   #inOrder(): Entry[] {
