@@ -1,7 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { open } from '../../src/entries/index.ts'
 
 const HOUR_MS = 3_600_000
@@ -81,4 +82,40 @@ test('a wall clock that was behind is reported, and its correction ends no TTL',
     expect((await sessions.get('0')).exists).toBe(true)
   }
   expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('has gone back'))
+})
+
+test('dure recover replays the log as the directory applied it', { timeout: 60_000 }, async () => {
+  const [data, saved] = [join(directory, 'data'), join(directory, 'saved')]
+  const names = ['ordinary', 'split', 'primary']
+  const once = { idempotencyKey: 'order-1' }
+  {
+    await using dure = await open({ directory: data })
+    await dure.createKeyspace('split', { split: 'ring', partitions: 2 })
+    await dure.createKeyspace('primary', { copy: 'primary' })
+    for (const name of names) {
+      await dure.keyspace(name).put('a', 'first', once)
+      await dure.keyspace(name).put('a', 'second')
+    }
+  }
+  cpSync(join(data, 'tables'), saved, { recursive: true })
+  aheadMs = 64 * HOUR_MS
+  {
+    await using dure = await open({ directory: data })
+    for (const name of names) await dure.keyspace(name).put('a', 'first', once)
+  }
+  // As after a crash, the retries are only in the log.
+  cpSync(saved, join(data, 'tables'), { recursive: true })
+  const recovered = await runInProcess(['recover', '--directory', data, '--yes-lose-unconfirmed-writes'])
+  expect(recovered.code, recovered.stderr).toBe(0)
+  await using dure = await open({ directory: data })
+  for (const name of names) expect.soft((await dure.keyspace(name).get('a')).value, name).toBe('second')
+})
+
+test('a damaged clock file is reported and ignored', { timeout: 60_000 }, async () => {
+  await (await open({ directory })).close()
+  writeFileSync(join(directory, 'clock'), '[[0,"noon"]]')
+  const warn = vi.fn()
+  await using dure = await open({ directory, logger: { warn, error: warn } })
+  expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('not an integer'))
+  await dure.keyspace('sessions').put('a', 1)
 })

@@ -23,7 +23,9 @@ export class ClockFile {
     this.#clock = clock
     this.#onError = onError
     try {
-      this.#originsMs = new Map(JSON.parse(readFileSync(this.#path, 'utf8')))
+      const originsMs = new Map<number, number>(JSON.parse(readFileSync(this.#path, 'utf8')))
+      if ([...originsMs.values()].every(Number.isSafeInteger)) this.#originsMs = originsMs
+      else onError(new Error('it holds a time that is not an integer'))
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') onError(error)
     }

@@ -1,5 +1,6 @@
 import { type QuorumSizes, raftDefaults } from '../../../protocols/raft/config.ts'
 import { Raft } from '../../../protocols/raft/raft.ts'
+import { isSingleProcessDirectory } from '../../storage/identity/directory-kinds.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { MemoryBudget } from '../options/memory-budget.ts'
 import {
@@ -69,7 +70,8 @@ export function createGroup(
   const given = { ...storageDefaults, ...options.storage }
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
   const storage = { ...given, compareIntervalMs }
-  const hasClosedTime = options.storedClocks !== undefined
+  // The identity decides, because a log must give the same rows whichever program replays it.
+  const hasClosedTime = isSingleProcessDirectory(options.clusterId)
   const stateMachine = { ...(storage.stateMachine ?? stateMachineBounds), hasClosedTime }
   // A group with an appointed leader (a primary-replica keyspace) must accept sessions that are not in its own log,
   // because its clients open their sessions in the system group.

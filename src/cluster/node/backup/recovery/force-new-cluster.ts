@@ -172,8 +172,8 @@ function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode
       if (recovered === undefined) return done(recoverError, undefined)
       let opened: OpenedNode
       try {
-        const system = new StoppedGroup(recovered.groups[0]!)
-        const inventory = takeInventory({ runtime, recovered, self: nodeId, system })
+        const system = new StoppedGroup(recovered.groups[0]!, clusterId)
+        const inventory = takeInventory({ runtime, recovered, clusterId, self: nodeId, system })
         opened = { identity, recovered, system, inventory }
       } catch (problem) {
         return closeStopped(recovered, () => done(problem as Error, undefined))

@@ -55,6 +55,7 @@ export interface Inventory {
 interface SurveyedNode {
   readonly runtime: Runtime
   readonly recovered: Recovered
+  readonly clusterId: string
   readonly self: NodeId
   readonly system: StoppedGroup
 }
@@ -99,7 +100,7 @@ function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, m
       lost.push(...successors)
       continue
     }
-    const group = new StoppedGroup(found, new PartitionKeyRange(id, name, source.map))
+    const group = new StoppedGroup(found, node.clusterId, new PartitionKeyRange(id, name, source.map))
     const { voters, votersOutgoing } = group.content.membership
     if (![...voters, ...votersOutgoing].includes(self)) outdated.push(...successors)
     progress[id] = group.stateMachine.feed.lastIndex
@@ -126,7 +127,8 @@ function addPrimary(
   placement: PrimaryPlacement,
 ): void {
   const { recovered, self } = node
-  const group = new StoppedGroup(recovered.restore(groupId(placement.group), [self]), ownedRangeOf(name))
+  const found = recovered.restore(groupId(placement.group), [self])
+  const group = new StoppedGroup(found, node.clusterId, ownedRangeOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex
   const { lastIndex } = group.content
   // Detect a replica that was still being rebuilt after a failover. It lacks writes, although it is listed as in sync.

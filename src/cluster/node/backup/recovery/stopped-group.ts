@@ -8,6 +8,7 @@ import {
 import { decodeMembershipChange } from '../../../../protocols/raft/confchange/membership-codec.ts'
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
+import { isSingleProcessDirectory } from '../../../storage/identity/directory-kinds.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
@@ -37,9 +38,10 @@ export class StoppedGroup {
    * `ownedRange` is required for every group except the system group. The constructor applies the log's entries, so it
    * can throw `corrupt` or `data-directory`.
    */
-  constructor(found: RecoveredState, ownedRange?: OwnedKeyRange) {
+  constructor(found: RecoveredState, clusterId: string, ownedRange?: OwnedKeyRange) {
     const { table, state } = found
-    const { stateMachine: shared = stateMachineBounds } = storageDefaults
+    const hasClosedTime = isSingleProcessDirectory(clusterId)
+    const shared = { ...(storageDefaults.stateMachine ?? stateMachineBounds), hasClosedTime }
     const isOfPrimary = ownedRange !== undefined && ownedRange.isPartition !== true
     const bounds = isOfPrimary ? { ...shared, acceptsExternalSessions: true } : shared
     const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, ownedRange)
