@@ -1,4 +1,5 @@
 import type { Dure } from '../app/dure.ts'
+import { logOf } from '../blocks/core/monitor.ts'
 import {
   type Holder,
   type HoldResponse,
@@ -23,6 +24,14 @@ export function participantEndpoint<Body>(
   holder: Holder<Body>,
 ): (header: (name: string) => string | undefined, readBody: () => unknown) => Promise<HoldResponse> {
   const components = componentsOf(dure, 'participant')
+  // Throwing would keep an application from starting that works as long as nothing is cancelled.
+  for (const phase of ['try', 'confirm', 'cancel'] as const) {
+    if (typeof holder?.[phase] === 'function') continue
+    logOf(components.context).warnOnce(
+      { event: 'participant-incomplete', where: 'participant' },
+      `a participant has no ${phase} function, so its ${phase} requests will fail: add one, even if it is empty`,
+    )
+  }
   components.reservations.work()
   const { participantFailed } = components.incomingRequests()
   const respond = holdHandler(dure, holder, participantFailed)

@@ -5,7 +5,7 @@ import { getRequestListener } from '@hono/node-server'
 import express from 'express'
 import { fastify } from 'fastify'
 import { Hono } from 'hono'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { participant as forExpress } from '../../integrations/express.ts'
 import { participant as forFastify } from '../../integrations/fastify.ts'
@@ -30,9 +30,10 @@ const frameworks = {
   },
 } satisfies Record<string, Mount>
 
-function openStore(): Dure {
+function openStore(options?: ConstructorParameters<typeof Dure>[2]): Dure {
   const { clock, timer } = nodeTime
-  const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
+  const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+  const dure = new Dure(store, undefined, options)
   onTestFinished(() => dure.close())
   return dure
 }
@@ -171,4 +172,18 @@ test('a refused reservation releases its holds before it rejects', async () => {
   const reserved = dure.reserve('o-1', (parts) => parts.try(url, lamp).then(() => parts.try(url, desk)))
   await expect(reserved).rejects.toThrow('sold out')
   expect(calls).toEqual(['try lamp', 'cancel lamp'])
+})
+
+test.for(['try', 'confirm', 'cancel'])('a participant without %s is reported when it is created', (phase) => {
+  const logger = { warn: vi.fn(), error: vi.fn() }
+  const dure = openStore({ logger })
+  const holder = { try() {}, confirm() {}, cancel() {} }
+  // The methods of a class are inherited.
+  forHono(dure, Object.create(holder))
+  expect(logger.warn).not.toHaveBeenCalled()
+  forHono(dure, { ...holder, [phase]: undefined })
+  expect(logger.warn).toHaveBeenCalledExactlyOnceWith(
+    expect.objectContaining({ event: 'participant-incomplete' }),
+    expect.stringContaining(`has no ${phase} function`),
+  )
 })
