@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { Hono } from 'hono'
 import { type BlockRuntime, sleep } from '../../../src/blocks/core/block-context.ts'
-import type { Holder } from '../../../src/blocks/reservation/hold-handler.ts'
+import { type Holder, holdHeaders } from '../../../src/blocks/reservation/hold-handler.ts'
 import type { Reserving } from '../../../src/blocks/reservation/reservations.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import type { DureError } from '../../../src/foundation/errors.ts'
@@ -66,11 +66,21 @@ class ReservationsApplication implements Application<Operation> {
   #reserve(drawn: Reserve): void {
     const { producers, workers } = this.#world
     const number = this.#calls.length
-    const call: Call = { name: `call ${number}`, drawn, hasRun: false, hasMetFault: false, phases: [] }
+    const call: Call = {
+      name: `call ${number}`,
+      drawn,
+      hasRun: false,
+      hasMetFault: false,
+      holds: new Set(),
+      phases: [],
+    }
     this.#calls.push(call)
+    const startMs = Date.now()
     const end = (outcome: NonNullable<Call['outcome']>): void => {
       if (call.outcome === undefined) this.#world.log(`${call.name} is ${outcome}`)
       call.outcome ??= outcome
+      // A worker may close, or its clock may jump past the timeout. Either ends the wait for cancellations.
+      if (worker === undefined && call.holds.size > 0) call.leftHoldsAfterMs = Date.now() - startMs
     }
     const worker = workers.filter(({ state }) => state === 'up')[drawn.caller - producers.length]
     worker?.onExit.add(() => end('unknown'))
@@ -99,8 +109,15 @@ class ReservationsApplication implements Application<Operation> {
     if (url === SIGN_IN) return new Response('<h1>Sign in</h1>')
     await sleep(runtime, LATENCY_MS)
     const broken = this.#faults.get(url)
-    if (broken === undefined || broken.untilMs <= Date.now()) return this.#app.request(url, init)
-    this.#calls[(JSON.parse(init.body as string) as Body).call]!.hasMetFault = true
+    const body = JSON.parse(init.body as string) as Body
+    const call = this.#calls[body.call]!
+    if (broken === undefined || broken.untilMs <= Date.now()) {
+      const response = await this.#app.request(url, init)
+      const isTry = new Headers(init.headers).get(holdHeaders.phase) === 'try'
+      if (response.ok) call.holds[isTry ? 'add' : 'delete'](body.part)
+      return response
+    }
+    call.hasMetFault = true
     switch (broken.fault) {
       case 'down':
         throw Object.assign(new Error('connection refused'), { code: 'ECONNREFUSED' })

@@ -9,6 +9,10 @@ export interface Call {
   hasRun: boolean
   /** Whether one of its requests met a broken service. */
   hasMetFault: boolean
+  /** The parts whose participants have acknowledged a try, and no decision yet. */
+  readonly holds: Set<number>
+  /** The duration of the call, if it ended while it had holds. */
+  leftHoldsAfterMs?: number
   /** Absent while the call is pending. */
   outcome?: 'confirmed' | 'cancelled' | 'unknown'
   /** For each part, the phases that its participant has committed, such as `try,confirm`. */
@@ -40,6 +44,12 @@ export const guarantees: Guarantees<History> = {
   *'a cancelled reservation confirms nothing'({ calls }) {
     for (const call of calls)
       if (call.outcome === 'cancelled' && call.phases.includes(CONFIRMED)) yield describe(call)
+  },
+
+  *'a cancelled reservation waits 3 seconds for its holds to be released'({ calls }) {
+    for (const { name, outcome, leftHoldsAfterMs = Infinity } of calls)
+      if (outcome === 'cancelled' && leftHoldsAfterMs < 3_000)
+        yield `${name} threw after ${leftHoldsAfterMs} ms, and still had a hold`
   },
 
   *'every hold is confirmed or cancelled once'({ calls }) {
