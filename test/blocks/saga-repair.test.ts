@@ -378,14 +378,18 @@ test.for(['function', 'step', 'job', 'child'] as const)(
   },
 )
 
+const causeOf = (error: unknown): Error => (error as Error).cause as Error
 const hasClass = (error: unknown): boolean => error instanceof Rejected
 
 test.for([
   { warns: true, onError: (error: unknown) => (error instanceof Rejected ? 'undo' : 'stuck') },
   { warns: true, onError: (error: unknown) => (hasClass(error) ? 'undo' : 'stuck') },
   { warns: false, onError: () => 'stuck' as const },
+  { warns: false, onError: (error: unknown) => (isRejected(error) ? 'stuck' : 'undo') },
+  { warns: false, onError: (error: unknown) => (structuredClone(causeOf(error)).message ? 'stuck' : 'undo') },
+  { warns: false, onError: (error: unknown) => (Object.freeze(causeOf(error)).name ? 'stuck' : 'undo') },
 ] as const)(
-  'an onError that takes the error is warned of its lost class: $warns',
+  'an onError that ignores the name of a stored error is warned of its lost class: $warns',
   async ({ warns, onError }) => {
     const logger = recordingLogger()
     await using dure = await testDure({ logger })

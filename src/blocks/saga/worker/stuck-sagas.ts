@@ -6,10 +6,10 @@ import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
 import { describeKeyExpiry } from '../attempt/step-keys.ts'
-import { isStepFailure } from '../attempt/step-result.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
 import { markRepaired, NEVER, type RunRecord } from '../storage/saga-rows.ts'
+import { callOnError } from './call-on-error.ts'
 import type { Execution } from './execution.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { SagaTask } from './saga-task.ts'
@@ -88,8 +88,7 @@ export class StuckSagas {
     const { saga, id } = journal.claimed
     let reason = errorText(error)
     try {
-      this.#warnOfLostClass(error)
-      const action = (await this.#definition.onError?.(error)) ?? 'undo'
+      const action = (await callOnError(this.#context, this.#definition, error)) ?? 'undo'
       if (action === 'undo') return false
       if (action !== 'stuck') reason += ` (onError returned ${described(action)}: return 'stuck' or 'undo')`
     } catch (thrown) {
@@ -112,20 +111,6 @@ export class StuckSagas {
       return true
     }
     return false
-  }
-
-  /** Warns once of each class that `onError` cannot test for, as for a result that loses its class. */
-  #warnOfLostClass(error: unknown): void {
-    if (!this.#definition.onError?.length || !isStepFailure(error)) return
-    const where = `saga ${this.#definition.name}`
-    for (let { cause } = errorDetails(error); cause !== undefined; cause = cause.cause) {
-      const { name } = cause
-      if (name === 'Error' || name === 'DureError') continue
-      logOf(this.#context).warnOnce(
-        { event: 'type-changed', where },
-        `${where}: onError gets a step's ${name} as a stored copy, which instanceof does not match: to recognize it, look for the name "${name}" in the chain of error.cause`,
-      )
-    }
   }
 
   report(
