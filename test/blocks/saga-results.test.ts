@@ -82,3 +82,15 @@ test('a run receives all of many concurrent messages', async () => {
   await run.send('go')
   expect(await run.result()).toEqual(numbers)
 })
+
+test('steps may be destructured', async () => {
+  await using dure = await testDure()
+  const saga = dure.saga('s', async ({ step, sleep, continueAsNew, ...rest }, isLast: boolean) => {
+    await sleep('wait', 5)
+    return isLast ? step('id', () => rest.id) : continueAsNew(true)
+  })
+  await saga.work()
+  const run = await saga.start(false, { id: 'x' })
+  await dure.advance(1_000)
+  expect(await run.result()).toBe('x')
+})

@@ -18,22 +18,24 @@ import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } fr
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, type RunRecord, rootOf } from '../storage/saga-rows.ts'
 
+const METHODS = ['step', 'sleep', 'sleepUntil', 'receive', 'call', 'race', 'jobs', 'continueAsNew'] as const
+
 /**
  * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
  * executed. A step that is waiting when the saga is suspended never returns: the next run calls it again.
  */
 export class Execution implements Steps {
+  readonly id: string
   readonly #scheduler: StepScheduler
   readonly #encodeInput: ExecutionOptions['encodeInput']
   #continuation: Continuation | undefined
 
   constructor(context: BlockContext, journal: Journal, options: ExecutionOptions) {
+    this.id = journal.claimed.id
     this.#encodeInput = options.encodeInput
     this.#scheduler = new StepScheduler(context, journal, options)
-  }
-
-  get id(): string {
-    return this.#scheduler.journal.claimed.id
+    // Bound, so that a saga function may destructure its `steps`.
+    for (const name of METHODS) this[name] = this[name].bind(this) as never
   }
 
   /** The compensation, if any, of each step that this run has called, by step name. */
