@@ -56,18 +56,84 @@ test.for([true, false])('timers stop when the function ends (throws: %s)', async
   expect([...seen]).toEqual([false])
 })
 
-test('a compensation gets past a sleep that new code has put before its step', async () => {
-  let isNew = false
+const added: Record<string, (steps: Steps, dure: TestDure) => Promise<unknown>> = {
+  'a sleep': (steps) => steps.sleep('added', 60 * MINUTE),
+  'a receive': (steps) => steps.receive('added'),
+  'a failed step': (steps) => steps.step('added', bug, { attempts: 1, undo: () => {} }),
+  'a retrying step': (steps) => steps.step('added', bug, { backoffMs: 60 * MINUTE }),
+  'a fan-out': (steps, dure) => steps.jobs('added', dure.queue('q'), [1]),
+}
+
+test.for(Object.keys(added))(
+  'a compensation gets past %s that new code has put before its step',
+  async (name) => {
+    let isNew = false
+    let refunds = 0
+    await using app = await started(async (steps, dure) => {
+      if (isNew) await added[name]!(steps, dure)
+      await steps.step('pay', () => {}, { undo: () => refunds++ })
+      await steps.sleep('wait', MINUTE)
+    })
+    isNew = true
+    await app.dure.advance(2 * MINUTE)
+    await app.run.cancel()
+    await app.dure.advance(MINUTE)
+    expect([(await app.run.state())?.state, refunds]).toEqual(['undone', 1])
+    expect(app.logger.events()).not.toContain('stuck')
+  },
+)
+
+test('a compensation replays the failure of an added step that the function has handled', async () => {
+  let release = 1
   await using app = await started(async (steps) => {
-    if (isNew) await steps.sleep('added', 60 * MINUTE)
-    await steps.step('pay', () => {}, { undo: () => {} })
+    if (release > 1)
+      await steps
+        .step('card', bug, { attempts: 1 })
+        .catch(() => steps.step('invoice', () => {}, { undo: () => {} }))
+    if (release > 2) await steps.step('audit', bug)
+    await steps.step('ship', () => {}, { undo: () => {} })
     await steps.sleep('wait', MINUTE)
   })
-  isNew = true
+  release++
   await app.dure.advance(2 * MINUTE)
+  release++
   await app.run.cancel()
   await app.dure.advance(MINUTE)
   expect(await app.run.state()).toMatchObject({ state: 'undone' })
+})
+
+async function withCoolingOff(steps: Steps, fees: number[]): Promise<void> {
+  let fee = 0
+  await steps.step('pay', () => {}, { undo: () => fees.push(fee) })
+  await steps.sleep('cooling-off period', MINUTE)
+  fee = 50
+  await steps.receive('delivery')
+}
+
+test('a release that lacks one undo does not end a sleep early for the others', async () => {
+  const fees: number[] = []
+  let isNew = false
+  await using app = await started(async (steps) => {
+    if (!isNew) await steps.step('reserve', () => {}, { undo: () => {} })
+    await withCoolingOff(steps, fees)
+  })
+  isNew = true
+  await app.run.cancel()
+  await app.dure.advance(MINUTE)
+  expect([(await app.run.state())?.state, fees]).toEqual(['stuck', [0]])
+})
+
+test('the timers of a suspended child stop when its parent is cancelled', async () => {
+  const fees: number[] = []
+  const child = (dure: TestDure) => dure.saga('child', (steps) => withCoolingOff(steps, fees))
+  await using app = await started((steps, dure) => steps.call('child', child(dure), null))
+  const worker = await child(app.dure).work()
+  await app.dure.advance(1_000)
+  await Promise.all([worker.close(), app.worker.close()])
+  await app.run.cancel()
+  for (const saga of [app.saga, child(app.dure)]) await app.dure.advance(2 * MINUTE).then(() => saga.work())
+  await app.dure.advance(MINUTE)
+  expect(fees).toEqual([0])
 })
 
 const waits: Record<string, (steps: Steps, dure: TestDure) => Promise<unknown>> = {
@@ -116,6 +182,9 @@ test.for([
   ['failing', 'jobs'],
   ['failing', 'child'],
   ['receive', 'step'],
+  ['receive', 'sleep'],
+  ['sleep', 'receive'],
+  ['failing', 'receive'],
 ] as const)('an unfinished step may change from %s to %s', async ([before, after]) => {
   let kind: typeof before | typeof after = before
   const child = (dure: TestDure) => dure.saga('child', (steps) => steps.sleep('wait', MINUTE))
@@ -123,6 +192,7 @@ test.for([
     ({
       failing: () => steps.step('a', bug, { backoffMs: MINUTE }),
       receive: () => steps.receive('a'),
+      sleep: () => steps.sleep('a', MINUTE),
       step: () => steps.step('a', () => {}),
       jobs: () => steps.jobs('a', dure.queue('q'), [1], { delayMs: MINUTE }),
       child: () => steps.call('a', child(dure), null),
@@ -133,6 +203,7 @@ test.for([
   await app.dure.queue('q').work(() => {})
   await app.run.send('wake')
   await app.dure.advance(5 * MINUTE)
+  if (after === 'receive') await app.run.send('a').then(() => app.dure.drain())
   expect(await app.run.state()).toMatchObject({ state: 'done' })
 })
 

@@ -47,7 +47,8 @@ export async function compensateChild(
     throw Object.assign(new ChildNotCompensated(message), { isRemoved: true })
   }
   const key = rowKey(saga, 'run', id)
-  const isNew = await cancelSaga(context, saga, id, 'its parent saga is being compensated')
+  const cancelledAt = journal.run.phase === 'undoing' ? journal.run.stoppedAt : undefined
+  const isNew = await cancelSaga(context, saga, id, 'its parent saga is being compensated', { cancelledAt })
   const untilMs = runtime.clock.monotonicMs() + (isNew ? WAIT_MS : 0)
   for (;;) {
     const from = await store.cursor()

@@ -26,8 +26,8 @@ const STEPS_MAX = 10_000
 export interface ExecutionOptions {
   /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
   readonly replayed?: readonly string[]
-  /** With `replayed`: steps that are not in the journal return at once, with a result that throws when it is used. */
-  readonly skipsAdded?: boolean
+  /** With `replayed`: these steps, and those without a record, return at once with a result that throws when used. */
+  readonly skipped?: readonly string[] | undefined
   /** Whether the run stops after each step, so that the saga function is replayed from the start for the next step. */
   readonly isStepwise?: boolean
   /**
@@ -51,6 +51,7 @@ export class StepScheduler {
   readonly #replayed: Set<string> | undefined
   readonly isStepwise: boolean
   readonly skipsAdded: boolean
+  readonly #skipped: ExecutionOptions['skipped']
   readonly #isReplayed = withResolvers<void>()
   readonly inFlight: InFlight
   readonly calls: StepCalls
@@ -73,6 +74,8 @@ export class StepScheduler {
   readonly handledFailures = new Set<string>()
   /** If the saga has failed or was cancelled: the time after which no sleep ends. */
   readonly stoppedAtMs: number | undefined
+  /** The steps with a compensation that earlier runs began, and this run has not called yet. */
+  readonly #ahead = new Set<string>()
   #order: number
   /** Whether this run has begun or continued a step, instead of only replaying it. */
   #hasAdvanced = false
@@ -82,12 +85,13 @@ export class StepScheduler {
   constructor(
     context: BlockContext,
     journal: Journal,
-    { replayed, isStepwise = false, skipsAdded = false, isRetried }: ExecutionOptions,
+    { replayed, isStepwise = false, skipped, isRetried }: ExecutionOptions,
   ) {
     this.context = context
     this.journal = journal
     this.#replayed = replayed && new Set(replayed)
-    this.skipsAdded = skipsAdded
+    this.skipsAdded = skipped !== undefined
+    this.#skipped = skipped
     this.isStepwise = isStepwise
     this.#isRetried = isRetried
     this.calls = new StepCalls(context, journal.claimed.saga, {
@@ -119,6 +123,8 @@ export class StepScheduler {
     })
     this.mailbox = new Mailbox(journal, () => this.nowMs())
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
+    for (const [name, { undo, inside }] of journal.steps)
+      if (undo === 'asked' && inside === undefined) this.#ahead.add(name)
     const stoppedAt = journal.run.phase === 'undoing' ? journal.run.stoppedAt : journal.inbox.cancelledAt
     // A step may have begun later, before its worker noticed the cancellation or by a clock that was ahead.
     this.stoppedAtMs =
@@ -164,7 +170,8 @@ export class StepScheduler {
   track<Result>(name: string, run: (call: PendingCall) => Promise<Result>, isRace = false): Promise<Result> {
     return this.calls.track(name, (call) => {
       // An undecided race has no record, although its branches may have some.
-      if (this.skipsAdded && !isRace && !this.journal.steps.has(name)) return this.#skip<Result>(call)
+      if (this.skipsAdded && !isRace && (!this.journal.steps.has(name) || this.#skipped?.includes(name)))
+        return this.#skip<Result>(call)
       const { handler } = call.frame
       // A race branch that runs non-step code pauses the other branches. By calling a step it stops doing so, so check
       // whether the others can continue.
@@ -231,6 +238,7 @@ export class StepScheduler {
    */
   register({ name, frame }: PendingCall, undo?: Compensation): StepRecord | undefined {
     checkStepName(name)
+    this.#ahead.delete(name)
     if (this.compensations.has(name)) {
       refuseArgument(
         `two steps of the saga are called ${JSON.stringify(name)}`,
@@ -275,6 +283,7 @@ export class StepScheduler {
         order: this.#order++,
         round: this.journal.run.round,
         beganAt: this.nowMs(),
+        ...(this.#ahead.size > 0 && { isAdded: true }),
         ...(inside && { inside }),
         ...(locks.length > 0 && { locks }),
       }),

@@ -7,7 +7,7 @@ import type { EventTime } from '../execution/race-timeline.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { ReceiveOptions } from '../steps.ts'
 import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
-import { NEVER, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { NEVER, type StepEnd, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
 import { checkReceive } from './check-steps.ts'
 
 /** Implements `steps.receive`. */
@@ -22,7 +22,9 @@ export function receiveStep<Message>(
     const existing = scheduler.register(call)
     if (existing?.end !== undefined) return scheduler.result(call, existing, schema)
     const untilMs = scheduler.mailbox.deadline(sentAs, waitMs)
-    const record = await scheduler.begin(call, existing, {
+    // If earlier code retried or slept under this name, the stored time is not a deadline.
+    const isStale = existing?.failures !== undefined || (existing?.kind === 'sleep' && untilMs >= NEVER)
+    const record = await scheduler.begin(call, isStale ? withoutWait(existing!) : existing, {
       untilMs,
       ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
     })

@@ -1,6 +1,6 @@
 import { type Branch, isRacing, lostBranch, type PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
-import type { StepRecord } from '../storage/saga-rows.ts'
+import { NEVER, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
 
 /**
  * Implements `steps.sleep` and `steps.sleepUntil`. `plan` validates the arguments, and is called only if the journal
@@ -12,12 +12,15 @@ export async function sleepStep(
   plan: () => Pick<StepRecord, 'lagMs' | 'untilMs'>,
 ): Promise<void> {
   const { name, frame } = call
-  const fields = scheduler.journal.steps.has(name) ? {} : { ...plan(), kind: 'sleep' as const }
+  const stored = scheduler.journal.steps.get(name)
+  // Earlier code may have waited for a message under this name.
+  const isStale = stored?.untilMs === NEVER && (stored.kind ?? stored.end ?? stored.undo) === undefined
+  const fields = stored !== undefined && !isStale ? {} : { ...plan(), kind: 'sleep' as const }
   const existing = scheduler.register(call)
   if (existing?.end !== undefined) return void (await scheduler.result(call, existing))
   if (existing !== undefined && hasSlept(scheduler, existing, frame.branch))
     return scheduler.completions.expect(call, existing)
-  const record = await scheduler.begin(call, existing, fields)
+  const record = await scheduler.begin(call, isStale ? withoutWait(stored) : existing, fields)
   if (isRacing(frame.branch) || record.untilMs! > scheduler.nowMs())
     await scheduler.until(call, record, 'timer')
   const ended: StepRecord = scheduler.completions.ranked(call, {

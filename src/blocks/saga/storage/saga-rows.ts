@@ -143,6 +143,8 @@ export interface StepRecord {
   /** Set by `tx.confirm`, until a worker has given the step its place in the order of completions. */
   readonly isConfirmed?: true | undefined
   readonly beganAt: number
+  /** Whether it began before the replay had reached an earlier step with an `undo`, as one that new code inserts does. */
+  readonly isAdded?: boolean | undefined
   readonly endedAt?: number
   /**
    * The sort key for the order in which parallel steps completed. It is stored only when `endedAt` would give the wrong
@@ -418,3 +420,10 @@ export function readRecord<Entry>(
 
 const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
+
+/** Whether this is an added step without a result, which a replay must skip once its own compensation has run. */
+export const blocksCompensation = ({ isAdded, kind, undo, end }: Partial<StepRecord> = {}): boolean =>
+  isAdded === true && kind !== 'sleep' && undo !== 'asked' && (end === undefined || 'failed' in end)
+
+/** The record of an unfinished step whose name new code uses for another kind of wait. */
+export const withoutWait = ({ untilMs, kind, failures, ...rest }: StepRecord): StepRecord => rest

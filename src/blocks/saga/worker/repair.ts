@@ -35,6 +35,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
       // A failed attempt may have had its effect, so the step keeps its key. A failed child was compensated.
       const open = {
         order,
+        isAdded: record.isAdded,
         beganAt,
         inside,
         locks,

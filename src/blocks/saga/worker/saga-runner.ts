@@ -24,7 +24,7 @@ import { type ClaimedSaga, Journal, LOSS_CAUSES } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
-import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
+import { blocksCompensation, NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import { Execution } from './execution.ts'
@@ -48,7 +48,7 @@ const JOBS_POLL_MS = 1_000
 
 interface Replayed {
   readonly compensations: Execution['compensations']
-  readonly failed?: { readonly error: unknown }
+  readonly failed?: { readonly error: unknown } | undefined
 }
 
 /** Runs each claimed saga until the saga ends or has nothing to do but wait, and then releases the claim. */
@@ -252,13 +252,13 @@ export class SagaRunner {
    * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
    * replay skips such steps.
    */
-  async #replay(journal: Journal, skipsAdded = false): Promise<Replayed> {
+  async #replay(journal: Journal, skipped?: readonly string[]): Promise<Replayed> {
     const needed = stepsToCompensate(journal)
       .filter(([, { inside }]) => inside === undefined)
       .map(([name]) => name)
     const execution = this.#newExecution(journal, {
       replayed: needed,
-      skipsAdded,
+      skipped,
       isRetried: (error) => originOf(error) === 'transient',
     })
     if (needed.length === 0) return { compensations: execution.compensations }
@@ -273,17 +273,26 @@ export class SagaRunner {
     execution.stop()
     const { compensations } = execution
     const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
-    if (failed !== undefined) return { compensations, failed }
-    if (!execution.isInLock) {
-      const isAtAddedStep =
-        needed.some((name) => !compensations.has(name)) &&
-        [...compensations.keys()].some((name) => !journal.steps.has(name) || execution.isAsleep(name))
-      return isAtAddedStep && !skipsAdded ? this.#replay(journal, true) : { compensations }
+    if (failed === undefined && execution.isInLock) {
+      const error = new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`)
+      return { compensations, failed: { error } }
     }
-    return {
-      compensations,
-      failed: { error: new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`) },
-    }
+    const missing = needed.filter((name) => !compensations.has(name))
+    if (skipped || missing.length === 0 || execution.replayFailure) return { compensations, failed }
+    const called = [...compensations.keys()]
+    // A function that has not thrown has handled the failures of its steps, and must do so again.
+    const blocking = called.filter((name) => {
+      const record = journal.steps.get(name)
+      return blocksCompensation(record) && (failed !== undefined || record?.end === undefined)
+    })
+    const isAtAddedStep =
+      !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
+    if (blocking.length === 0 && !isAtAddedStep) return { compensations, failed }
+    const second = await this.#replay(journal, blocking)
+    // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
+    return missing.some((name) => second.compensations.has(name))
+      ? second
+      : { compensations, failed: second.failed ?? failed }
   }
 
   async #complete(
@@ -309,9 +318,8 @@ export class SagaRunner {
     const { interrupted } = journal.run
     if (interrupted !== undefined && interrupted.untilMs > this.#context.runtime.clock.wallMs())
       return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
-    const isEnough = stepsToCompensate(journal).every(
-      ([name]) => execution?.compensations.get(name) !== undefined,
-    )
+    const needed = stepsToCompensate(journal)
+    const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
     const { compensations, failed }: Replayed =
       isEnough && execution !== undefined ? execution : await this.#replay(journal)
     const undone = await compensateSteps(this.#context, journal, compensations)
@@ -320,6 +328,9 @@ export class SagaRunner {
       !compensations.get(undone.step) &&
       !journal.steps.get(undone.step)!.inside
     ) {
+      // An added step can be skipped now that it is compensated.
+      if (needed.some(([name]) => blocksCompensation(journal.steps.get(name))))
+        return this.#compensate(journal, undefined)
       if (failed === undefined || compensations.has(undone.step) || originOf(failed.error) === 'step')
         return this.#stuck.awaitCode(journal, undone.reason)
       const failure = { error: failed.error, step: undone.step }
