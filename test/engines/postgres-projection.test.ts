@@ -41,6 +41,8 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     let sales = 0
     const sell = async () => (await from.publish(`insert into sale values (${++sales})`)).cursor
     return {
+      dure,
+      into,
       store,
       from,
       projection,
@@ -67,6 +69,39 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     await from.publish('insert into qualified.sale values (7)')
     expect(await refusal(2, create)).toContain('wrote to qualified.sale')
     expect(await query('select id from qualified.sale')).toEqual([{ id: 1 }])
+  })
+
+  test('a first version may write to an existing schema of its name', async () => {
+    const { from, refusal, query } = setUp('old')
+    await from.publish('insert into old.sale values (7)')
+    expect(await refusal(1, 'create schema old; create table old.sale (id int)')).toContain('already exists')
+    expect(await query('select id from old.sale')).toEqual([{ id: 7 }])
+  })
+
+  test('a foreign key may cascade to the tables of both versions', async () => {
+    const { from, deploy, refusal, query } = setUp('cascading')
+    await query('create table buyer (id int primary key)')
+    const create = 'create table sale (id int, buyer int references buyer on delete cascade)'
+    await from.publish('insert into buyer values (1); insert into sale values (9, 1); delete from buyer')
+    await deploy(1, create)
+    await deploy(2, create)
+    expect(await query('select id from cascading.sale order by id')).toEqual([{ id: 1 }, { id: 2 }])
+    expect(await refusal(3, `${create}; delete from cascading.sale`)).toContain('wrote to cascading.sale')
+  })
+
+  test('the transaction of a slow handler is kept alive', async () => {
+    const { dure, from, into, sell, query } = setUp('slow')
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const projection = dure.projection('slow', { from, into, version: 1, create() {}, handle: () => promise })
+    const cursor = await sell()
+    await using _running = await projection.run()
+    const statement = `select 1 from pg_stat_activity where query = '-- keep-alive' and xact_start is not null`
+    try {
+      await expect.poll(() => query(statement), { timeout: 24_000, interval: 250 }).toHaveLength(1)
+    } finally {
+      resolve()
+    }
+    await projection.upTo(cursor, { waitMs: 30_000 })
   })
 
   test('the switch does not keep readers waiting behind a long query', async () => {

@@ -40,7 +40,7 @@ const SHORT_ROUNDS = 10
 const TIMEOUT: Backoff = { firstMs: 5_000, maxMs: 10 * 60_000 }
 /** How long a newer live version may leave events unapplied before the process of an older one reports it. */
 const ABANDONED_AFTER_MS = 60_000
-/** A batch that exceeds its time limit by this much is reported. An SQL target does not interrupt a handler. */
+/** An event that exceeds the time limit by this much is reported. An SQL target does not interrupt a handler. */
 const OVERDUE_MS = 30_000
 const TRACE_AGE_MS_MAX = 60_000
 
@@ -322,12 +322,19 @@ export class Projector<Data, Access> {
     let isQuick = false
     let handling: LogEvent | undefined
     const timeoutMs = backoffMs(TIMEOUT, this.#timeouts)
-    const overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, () => {
+    let progressAtMs = clock.monotonicMs()
+    const checkProgress = (): void => {
+      const leftMs = progressAtMs + timeoutMs + OVERDUE_MS - clock.monotonicMs()
+      if (leftMs >= 1) {
+        overdue = this.#context.runtime.timer(leftMs, checkProgress)
+        return
+      }
       const cause = handling
         ? `handle has not returned for event ${handling.id}`
         : 'the database has not responded'
       this.#reportStalled(new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`))
-    })
+    }
+    let overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, checkProgress)
     // After a shutdown, the timer must not keep the process alive.
     const cancel = (): void => overdue.cancel()
     leadership.signal.addEventListener('abort', cancel)
@@ -348,6 +355,7 @@ export class Projector<Data, Access> {
             const call = { kind: 'projection', name, id, key, attempt: this.#failures + 1 } as const
             const handler = { run: () => handle(published, access) }
             await this.#inTrace(event, async () => callAround(this.#context, call, handler))
+            progressAtMs = clock.monotonicMs()
           }
           handling = undefined
           isQuick = clock.monotonicMs() < quickUntilMs

@@ -6,6 +6,33 @@ import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 import { runProjection } from './run-projection.ts'
 
+const externalTarget = (isElsewhere: boolean): ProjectionTarget<void> => ({
+  live: async () => 1,
+  checkpoint: async () => ({ token: 0, position: [0] }),
+  apply: (_, { handle }) => handle().then(() => true),
+  isBuiltElsewhere: async () => isElsewhere,
+  async promote() {},
+  async removeOlder() {},
+})
+
+test('a long batch is not reported while its events complete', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const { dure } = start({ logger: recordingLogger() })
+    const from = dure.topic('sales')
+    for (const sale of [1, 2, 3, 4]) await from.publish(sale)
+    const errors: string[] = []
+    let handled = 0
+    await using _running = await runProjection(dure[internal].topicContext(), 'sold', {
+      from,
+      version: 1,
+      target: externalTarget(false),
+      handle: () => sleep(runtime, 20_000).then(() => handled++),
+      onTrouble: (trouble) => void errors.push(trouble.error),
+    })
+    await sleep(runtime, 90_000)
+    expect({ handled, errors }).toEqual({ handled: 4, errors: [] })
+  }))
+
 test.each([
   { isElsewhere: false, error: 'handle has not returned' },
   { isElsewhere: true, error: 'built in another database' },
@@ -14,19 +41,11 @@ test.each([
     const { dure } = start({ logger: recordingLogger() })
     const from = dure.topic('sales')
     if (!isElsewhere) await from.publish(1)
-    const target: ProjectionTarget<void> = {
-      live: async () => 1,
-      checkpoint: async () => ({ token: 0, position: [0] }),
-      apply: (_, { handle }) => handle().then(() => true),
-      isBuiltElsewhere: async () => isElsewhere,
-      async promote() {},
-      async removeOlder() {},
-    }
     const errors: string[] = []
     await using _running = await runProjection(dure[internal].topicContext(), 'sold', {
       from,
       version: 1,
-      target,
+      target: externalTarget(isElsewhere),
       handle: () => sleep(runtime, 50_000),
       onTrouble: (trouble) => void errors.push(trouble.error),
     })

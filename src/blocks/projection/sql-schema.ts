@@ -116,10 +116,18 @@ export async function switchSchemas(
   await execute(sql, statements, 'change or drop that object, so that the new version can go live')
 }
 
-/** Throws if this transaction wrote to the live tables. The version under construction would lack those rows. */
+/**
+ * Throws if this transaction wrote to the live tables. The version under construction would lack those rows. The action
+ * of a foreign key, such as `on delete cascade`, is allowed if it reaches the tables of both versions.
+ */
 export async function refuseWritesTo(sql: SqlTransaction, live: string): Promise<void> {
-  const statement = `select relname from pg_locks join pg_class on oid = relation where pid = pg_backend_pid()
-    and mode = 'RowExclusiveLock' and relkind in ('r', 'p') and relnamespace = to_regnamespace(quote_ident($1))`
+  const statement = `with written as (select oid, relname, relnamespace from pg_locks join pg_class on oid = relation
+      where pid = pg_backend_pid() and mode = 'RowExclusiveLock' and relkind in ('r', 'p'))
+    select relname from written as live where relnamespace = to_regnamespace(quote_ident($1)) and not exists (
+      select from pg_constraint, written as parent, written as namesake
+      where conrelid = live.oid and confrelid = parent.oid and parent.oid <> live.oid
+        and concat(confdeltype, confupdtype) ~ '[cnd]'
+        and namesake.relname = live.relname and namesake.relnamespace = to_regnamespace(quote_ident(current_schema())))`
   const [table] = (await sql.query(statement, [live])).rows
   if (table === undefined) return
   const message = `a version that is not live wrote to ${live}.${table.relname}: name the table without its schema in create and handle`

@@ -1,4 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { codeOf } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -13,6 +15,7 @@ import {
   storeIdKey,
   versionOf,
 } from '../core/rows/projection-checkpoints.ts'
+import { withKeepAlive } from './keep-alive.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import {
   type Created,
@@ -117,7 +120,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
 
   async apply(
     version: number,
-    { after, next, handle, timeoutMs }: ProjectionBatch<SqlTransaction>,
+    { after, next, handle, timeoutMs, leadership }: ProjectionBatch<SqlTransaction>,
   ): Promise<boolean> {
     await this.#ensureTable()
     const isApplied = await this.#locking(IDLE_MS + timeoutMs, async (sql) => {
@@ -134,14 +137,19 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
         for (const each of versions.rows)
           await shareExtensions(sql, this.#schemaOf(Number(each.version), each.is_live === 'true'))
       }
-      const statement = `select position, is_live::text, current_setting('search_path') as path from ${TABLE} where name = $1 and version = $2 for update`
+      const statement = `select position, is_live::text, current_setting('search_path') as path,
+        exists (select from ${TABLE} where name = $1 and is_live)::text as has_live
+        from ${TABLE} where name = $1 and version = $2 for update`
       const [row] = (await sql.query(statement, rowKey)).rows
       if (row === undefined || row.position !== (after.token ?? '')) return false
       const schema = this.#schemaOf(version, row.is_live === 'true')
       await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
-      if (after.token === undefined) await createSafely(sql, () => this.#create(sql))
-      await handle(sql)
-      if (row.is_live !== 'true') await refuseWritesTo(sql, this.#schemaOf(version, true))
+      await withKeepAlive(sql, { runtime: this.#context.runtime, signal: leadership.signal }, async () => {
+        if (after.token === undefined) await createSafely(sql, () => this.#create(sql))
+        await handle(sql)
+      })
+      if (row.has_live === 'true' && row.is_live !== 'true')
+        await refuseWritesTo(sql, this.#schemaOf(version, true))
       const leave = `select set_config('search_path', $1, true),
         pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
       const hasCreated = Number((await sql.query(leave, [row.path])).rows[0]!.created) > 0
@@ -263,7 +271,12 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       // PGlite has a single session, which must not be ended.
       const statement = `select set_config('idle_in_transaction_session_timeout', $1, true) where version() !~* 'emscripten'`
       await sql.query(statement, [String(Math.ceil(idleMs))])
-      return run(sql)
+      return run(sql).catch((cause: unknown) => {
+        if (codeOf(cause) !== '25P03') throw cause
+        // After a transient error, the projector allows more time.
+        const message = `PostgreSQL ended a transaction that was idle for ${idleMs} ms: look for a blocked event loop`
+        throw new DureError('unavailable', message, { cause, retryable: true })
+      })
     })
   }
 
