@@ -70,6 +70,11 @@ export abstract class MonitoredServers<Client extends object, Server extends Poo
     }
     const names = this.all.map(({ name }) => name).join(', ')
     problem ??= this.all.map((server) => server.problem?.message ?? `${server.name} is a replica`).join('; ')
+    for (const [index, { name }] of this.all.entries()) {
+      const report = this.table.reportOf(index)
+      if (report?.isUnordered && report.isWritableReplica && this.table.isWritableReplica(index))
+        problem += `; ${name} was writable while it replicated: if it has been promoted, commit one write on it directly`
+    }
     throw new DureError('unavailable', `no primary was found among ${names}: ${problem}`, { retryable: true })
   }
 

@@ -97,3 +97,33 @@ test('a writable server that was seen replicating takes over only after a write 
   table.recordReport(1, writable(8, 102), 3_000)
   expect(table.primary).toBe(1)
 })
+
+test('every sequence of three failovers is followed, whatever the polls see of them', () => {
+  for (let sequence = 0; sequence < 8 ** 3; sequence++) {
+    const table = new ServerTable(2, 10_000)
+    let at = 100
+    table.recordReport(0, writable(9, at), 0)
+    for (let step = 0; step < 3; step++) {
+      const [hasWritten, isSeenReadOnly, isFailureSeenFirst] = [1, 2, 4].map(
+        (bit) => (sequence >> (3 * step)) & bit,
+      )
+      const [from, to] = [step % 2, (step + 1) % 2]
+      if (hasWritten) at++
+      if (isSeenReadOnly) table.recordReport(to, { ...writable(0, at), isPrimary: false }, 0)
+      if (isFailureSeenFirst) table.markUnreachable(from)
+      table.recordReport(to, writable(8 - step, at), 0)
+      table.markUnreachable(from)
+      expect(table.primary, `sequence ${sequence}, step ${step}`).toBe(to)
+    }
+  }
+})
+
+test('a writable replica does not take over by being the first to respond after a partition', () => {
+  const table = new ServerTable(2, 10_000)
+  table.recordReport(0, writable(3, 100), 0)
+  table.recordReport(1, writable(7, 100), 0)
+  table.recordReport(1, writable(8, 101), 1_000)
+  for (const index of [0, 1]) table.markUnreachable(index)
+  table.recordReport(1, writable(9, 102), 2_000)
+  expect(table.primary).toBe(0)
+})

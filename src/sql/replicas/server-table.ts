@@ -95,7 +95,9 @@ export class ServerTable {
     // Unordered epochs cannot choose between writable servers, and the fastest response must not.
     const isFirstContact = server.report === undefined && !server.isUnreachable
     if (report.isUnordered && report.isPrimary && index === 0 && isFirstContact) this.#primary = 0
-    const isReplicating = index !== this.#primary && isSeenReplicating(server.report, report)
+    // A former primary may have caught up and been promoted again while it was unreachable.
+    const before = server.isUnreachable && !server.report?.isWritableReplica ? undefined : server.report
+    const isReplicating = index !== this.#primary && isSeenReplicating(before, report)
     server.report = isReplicating ? { ...report, isWritableReplica: true } : report
     server.isUnreachable = false
     this.#choosePrimary()
