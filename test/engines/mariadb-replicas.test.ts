@@ -85,6 +85,26 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     })
   })
 
+  test('the late response to an earlier write does not hide a write whose position is unknown', async () => {
+    await servers.query('1', 'truncate app.noted')
+    await using db = open(50)
+    const blocker = await db.primary.promise().getConnection()
+    await blocker.query("do get_lock('late', 100)")
+    const earlier = rows(
+      db.pool,
+      "begin not atomic insert into noted values (1, 1); do get_lock('late', 100); end",
+    )
+    for (const node of ['2', '3'])
+      await expect.poll(() => servers.query(node, 'select id from app.noted')).toHaveLength(1)
+    await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
+    await whileReplicasStand(async () => {
+      await once(db.pool.query('insert into noted values (2, 2)'), 'end')
+      blocker.destroy()
+      await earlier
+      expect(await rows(db.pool, 'select id from noted')).toHaveLength(2)
+    })
+  })
+
   test('callbacks, streams, mistakes and open transactions are as with mysql2', async () => {
     await servers.query('1', 'truncate app.noted')
     await using db = open()

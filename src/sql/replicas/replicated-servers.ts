@@ -278,11 +278,14 @@ export abstract class ReplicatedServers<
     let isToEnd = true
     try {
       const result = await toPromise<Result>((done) => run(client, done))
-      if (this.all.length > 1 && mayWrite()) this.recordWrite(report, session, await this.positionOf(client))
+      const doubtCount = session.doubtCount(report.system)
+      if (this.all.length > 1 && mayWrite())
+        this.recordWrite(report, session, await this.positionOf(client), doubtCount)
       else if (isInDoubt) {
         // Record the primary's position, so that the session's later reads can use replicas.
         const at = await this.positionOf(client)
         session.recordRead(report.system, { epoch: report.position.epoch, at }, report.instance)
+        session.restoreDoubt(report.system, doubtCount)
       }
       isToEnd = false
       return result
@@ -296,8 +299,14 @@ export abstract class ReplicatedServers<
   }
 
   /** Records in the session the primary's log position that covers its commits, for read-your-writes. */
-  recordWrite({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
+  recordWrite(
+    { system, instance, position }: ServerReport,
+    session: SqlSession,
+    at: bigint,
+    doubtCount: number,
+  ): void {
     session.recordWrite(system, { epoch: position.epoch, at }, instance)
+    session.restoreDoubt(system, doubtCount)
   }
 
   #recordFailure(server: Server, error: unknown): void {

@@ -20,6 +20,7 @@ export class SqlSession {
   readonly #positions = new Map<string, Position>()
   readonly #instances = new Map<string, InstancePositions>()
   readonly #inDoubt = new Set<string>()
+  readonly #doubtCounts = new Map<string, number>()
   #isChanged = false
 
   /**
@@ -83,6 +84,21 @@ export class SqlSession {
 
   /** Records a write whose outcome or log position is unknown, so that the session's next read goes to the primary. */
   markInDoubt(system: string): void {
+    this.#doubtCounts.set(system, this.doubtCount(system) + 1)
+    this.#setInDoubt(system)
+  }
+
+  /** How often `markInDoubt` has been called. Read it before sending a query whose log position will be recorded. */
+  doubtCount(system: string): number {
+    return this.#doubtCounts.get(system) ?? 0
+  }
+
+  /** Restores a doubt that arose while that query was in flight, because its log position may precede the write. */
+  restoreDoubt(system: string, doubtCount: number): void {
+    if (this.doubtCount(system) !== doubtCount) this.#setInDoubt(system)
+  }
+
+  #setInDoubt(system: string): void {
     this.#inDoubt.add(system)
     this.#instances.get(system)?.markOutdated(() => true)
     this.#isChanged = true

@@ -142,6 +142,7 @@ export class RoutedConnection extends CheckedOutConnection {
     const { client, report } = await this.#hold()
     this.#isUnattended = false
     this.#lostDiagnostics = []
+    const doubtCount = session.doubtCount(report.system)
     try {
       const response = await send(client, statement)
       if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
@@ -149,7 +150,7 @@ export class RoutedConnection extends CheckedOutConnection {
       const reported = this.#writtenAt(statement, response)
       const at = reported === 'ask' ? await this.#queryPosition(client, statement, response) : reported
       if (at === 'unknown') session.markInDoubt(report.system)
-      else if (at !== undefined) this.#servers.recordWrite(report, session, at)
+      else if (at !== undefined) this.#servers.recordWrite(report, session, at, doubtCount)
       return response
     } catch (error) {
       this.#isStatusStale = true

@@ -355,10 +355,11 @@ export class RoutedClient extends EventEmitter {
       // A position query would take the snapshot of the transaction that follows the commit.
       if (hasCommitted && client.getTransactionStatus() !== 'I') session.markInDoubt(report.system)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
+      const doubtCount = session.doubtCount(report.system)
       // Record the write's WAL position, for read-your-writes. If querying it fails, do not throw, because the write
       // has succeeded. Send the session's next read to the primary instead.
       await this.#servers.positionOf(client, this.#isAsync).then(
-        (at) => this.#servers.recordWrite(report, session, at),
+        (at) => this.#servers.recordWrite(report, session, at, doubtCount),
         () => session.markInDoubt(report.system),
       )
       this.#hasWritten = false
@@ -374,9 +375,10 @@ export class RoutedClient extends EventEmitter {
     const { client, report } = await this.#hold()
     try {
       if (report.hidesPosition) return await client.query('commit')
+      const doubtCount = session.doubtCount(report.system)
       const results = await client.query(`commit; ${positionSql(this.#isAsync)}`)
       const [committed, position] = results as unknown as [QueryResult, QueryResult]
-      this.#servers.recordWrite(report, session, BigInt(position.rows[0].at))
+      this.#servers.recordWrite(report, session, BigInt(position.rows[0].at), doubtCount)
       this.#hasWritten = false
       return committed
     } catch (error) {
