@@ -122,9 +122,11 @@ export class Connections {
     await this.prepare(call)
     const run: RunSql = (sql, parameters = []) =>
       runStatement(this.#server, sql, parameters, call.remainingMs)
+    // The commit is a parameter, because pg_stat_statements has an entry for each distinct text of a CALL.
+    const statement = text(`${this.schema}.require_commit($${values.length + 1})`)
     return this.#attempt(call, hasEffect, () =>
-      this.seenCommits.verified(run, (condition) =>
-        run(text(condition), call.isOutcomeUnknown ? resentValues : values),
+      this.seenCommits.verified(run, (latest) =>
+        run(statement, [...(call.isOutcomeUnknown ? resentValues : values), latest]),
       ),
     )
   }

@@ -26,12 +26,12 @@ export class SeenCommits {
     this.#latest = Math.max(this.#latest, commit)
   }
 
-  /** Runs a statement that evaluates the given SQL condition. After a loss, it runs only once the leases have ended. */
-  async verified<Value>(run: RunSql, statement: (hasSeenCommits: string) => Promise<Value>): Promise<Value> {
+  /** Runs a statement that passes `latest` to `require_commit`. After a loss, it runs only once the leases have ended. */
+  async verified<Value>(run: RunSql, statement: (latest: number) => Promise<Value>): Promise<Value> {
     for (;;) {
       const latest = this.#latest
       try {
-        return await statement(`${this.#schema}.require_commit(${latest})`)
+        return await statement(latest)
       } catch (error) {
         if (codeOf(error) !== LOST_COMMIT) throw error
         if (latest !== this.#latest) continue
