@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
 import { open } from '../../src/entries/index.ts'
+import { collect } from '../../src/ports/key-value/conformance/conformance-case.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from './postgres-server.ts'
 
@@ -58,6 +59,10 @@ async function failOverRunningProcesses(cleanup: AsyncDisposableStack) {
 
   await write('lost')
   await until(() => isEverywhere('lost'))
+  const resumed: { error?: unknown } = {}
+  const watch = vi.spyOn(web.dure.store, 'watch')
+  collect(web.notes.read({ from: '2' })).catch((error: unknown) => (resumed.error = error))
+  await until(async () => watch.mock.calls.length > 0)
   await worker.notes.get('a')
   let isLockAborted = false
   await web.dure
@@ -68,7 +73,7 @@ async function failOverRunningProcesses(cleanup: AsyncDisposableStack) {
       isLockAborted = signal.aborted
     })
     .catch((error) => expect(error).toMatchObject({ code: 'lease-lost' }))
-  return { web, worker, bystander, handled, reader, projected, lease, isLockAborted }
+  return { web, worker, bystander, handled, reader, resumed, projected, lease, isLockAborted }
 }
 
 describe.runIf(requirePostgres())('after a failover that lost commits', { timeout: 60_000 }, () => {
@@ -89,6 +94,10 @@ describe.runIf(requirePostgres())('after a failover that lost commits', { timeou
 
   test('a reader that has returned a lost event fails', async () => {
     await eventually(() => after.reader.error).toMatchObject({ code: 'compacted' })
+  })
+
+  test('a reader that waits at the cursor of a lost event fails', async () => {
+    await eventually(() => after.resumed.error).toMatchObject({ code: 'compacted' })
   })
 
   test('the cached state of a stream contains no lost event', async () => {

@@ -59,7 +59,8 @@ export async function readEventPage(
   let position = from === 'start' ? start : from === 'latest' ? latest : resumeAt(log, from, end, warn)
   const items: PublishedEvent<unknown>[] = []
   let [scanned, sizeBytes] = [0, 0]
-  for await (const events of log.read(topic, { from: position, to: end, signal: call.signal })) {
+  const range = { from: position, isSavedCursor: from !== 'start' && from !== 'latest', to: end }
+  for await (const events of log.read(topic, { ...range, signal: call.signal })) {
     for (const event of events) {
       if (items.length === limit || sizeBytes >= PAGE_BYTES || scanned++ === SCANNED_EVENTS_MAX)
         return { items, next: positionToText(position) }

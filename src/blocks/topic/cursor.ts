@@ -27,6 +27,8 @@ export function resumeAt(
   warn?: (message: string) => void,
 ): LogPosition {
   const position = parseCursor(log, cursor)
+  // The end of a stored log is exact, so its `read` refuses a cursor beyond it.
+  if (log instanceof StoredEventLog) return position
   const last = position.length - 1
   if (!isAtLeast(end, position))
     warn?.(

@@ -232,10 +232,9 @@ test('reading from a cursor of publish warns that it covers one partition', () =
     expect(logger.events()).toEqual(['cursor-mismatch'])
   }))
 
-test('a stored topic refuses a cursor of Kafka, and warns of one beyond its end', () =>
+test('a stored topic refuses a cursor of Kafka', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    const { dure } = start()
     const from = dure.topic('numbers')
     await from.publish(1)
     await expect(all(from.read({ from: '1.4', follow: false }))).rejects.toThrow('from Kafka')
@@ -243,7 +242,14 @@ test('a stored topic refuses a cursor of Kafka, and warns of one beyond its end'
     await expect(dure.projection('sum', { from, version: 1, handle() {} }).upTo('1.4')).rejects.toThrow(
       'from Kafka',
     )
-    await all(from.read({ from: '2', follow: false }))
+  }))
+
+test('reading from a cursor beyond the end of an external topic warns', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const topic = start({ events: new ExternalLog(), logger }).dure.topic('numbers')
+    await topic.publish(1)
+    await all(topic.read({ from: '2', follow: false }))
     expect(logger.events()).toEqual(['cursor-mismatch'])
   }))
 

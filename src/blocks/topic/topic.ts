@@ -301,7 +301,8 @@ export class Topic<Data> {
     const warn = (message: string): void => warnOfCursor(this.#context, this.name, message)
     let next: LogPosition = from === 'start' ? start : resumeAt(log, from, end, warn)
     const to = follow ? undefined : end
-    for await (const events of log.read(this.name, { from: next, to, signal })) {
+    const isSavedCursor = from !== 'start'
+    for await (const events of log.read(this.name, { from: next, isSavedCursor, to, signal })) {
       for (const event of events) {
         next = after(next, event)
         const { id, key, timeMs } = event

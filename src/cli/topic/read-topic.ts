@@ -32,7 +32,8 @@ export async function readTopic(
     const { start, end } = await rangeToRead(log, topic, options.from, (message) => say(context, message))
     let next = start
     let count = 0
-    for await (const events of log.read(topic, { from: next, to: follow ? undefined : end, signal })) {
+    const range = { from: next, isSavedCursor: options.from !== 'start', to: follow ? undefined : end }
+    for await (const events of log.read(topic, { ...range, signal })) {
       for (const event of events) {
         next = after(next, event)
         await writeData(context, lineOf(event, positionToText(next), options))

@@ -46,6 +46,7 @@ test('topics are listed and read, and what a group gave up is shown and given to
 
   const read = await run('topic', 'read', 'orders', '--json', '--limit', '1')
   expect(JSON.parse(read.stdout)).toMatchObject({ key: 'o-17', cursor: '1', value: { orderId: 'o-17' } })
+  expect((await run('topic', 'read', 'orders', '--from', '99')).stderr).toContain('beyond the end')
   expect((await run('topic', 'read', 'orders', '--from', '1')).stdout).toContain('o-18  {"orderId":"o-18"}')
 
   expect((await run('dead-letter', 'list', 'payment')).stdout).toMatch(/o-17 +1× .*no such card\n/)

@@ -94,6 +94,11 @@ export interface LogExtent {
 
 export interface ReadLogOptions {
   readonly from: LogPosition
+  /**
+   * Set if the application saved `from`, so that a restore may have lost the events before it. A log in a key-value
+   * store then throws `compacted` if it ends before `from`.
+   */
+  readonly isSavedCursor?: boolean | undefined
   readonly to?: LogPosition | undefined
   readonly signal?: AbortSignal | undefined
   /**

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { compactedBefore, LogRolledBack } from '../../../ports/event-log/compacted.ts'
+import { beyondEnd, compactedBefore, LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type {
   EventLog,
   EventPlace,
@@ -165,11 +165,19 @@ export class StoredEventLog implements EventLog {
     return { partition: 0, offset: (await this.extent(topic, options)).start[0]! - 1 }
   }
 
-  async *read(topic: string, { from, to, signal }: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
+  async *read(
+    topic: string,
+    { from, isSavedCursor, to, signal }: ReadLogOptions,
+  ): AsyncIterable<readonly LogEvent[]> {
     const options = { ...this.#readOptions, ...(signal !== undefined && { signal }) }
     const end = to === undefined ? Number.POSITIVE_INFINITY : (to[0] ?? 0)
     let next = from[0] ?? 0
     let lastId: string | undefined
+    if (isSavedCursor && next > 0) {
+      const previous = await this.#eventAt(topic, next - 1, signal)
+      if (previous === 'beyond-end') throw beyondEnd(topic, from)
+      if (previous !== 'trimmed') lastId = previous.id
+    }
     const unreadEvents = (key: Uint8Array, value: Uint8Array): readonly LogEvent[] => {
       const last = numberOfKey(key)
       if (last <= next) return []
@@ -217,16 +225,19 @@ export class StoredEventLog implements EventLog {
 
   /** Whether the log now ends before an event that it once had, or has another event at its offset. */
   async #isLost(topic: string, offset: number, id: string, signal?: AbortSignal): Promise<boolean> {
-    for await (const { key, value } of this.#store.range(rangeFrom(topic, offset), {
-      ...this.#readOptions,
-      signal,
-      limit: 1,
-    })) {
-      // A trimmed event is undefined.
-      const event = decodeBatch(key, value).at(offset - numberOfKey(key))
-      return event !== undefined && event.id !== id
-    }
-    return true
+    const event = await this.#eventAt(topic, offset, signal)
+    return event === 'beyond-end' || (event !== 'trimmed' && event.id !== id)
+  }
+
+  async #eventAt(
+    topic: string,
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<NewEvent | 'trimmed' | 'beyond-end'> {
+    const options = { ...this.#readOptions, signal, limit: 1 }
+    for await (const { key, value } of this.#store.range(rangeFrom(topic, offset), options))
+      return decodeBatch(key, value).at(offset - numberOfKey(key)) ?? 'trimmed'
+    return 'beyond-end'
   }
 
   async extent(topic: string, callOptions: CallOptions = {}): Promise<LogExtent> {
