@@ -1,5 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
+import { getLink } from './admin.ts'
 import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
 
@@ -7,14 +9,22 @@ import type { LinkedStore } from './tagged-row.ts'
  * Wraps the remote cluster of a link so that every read and commit also checks the remote side's link configuration.
  * The remote link must exist, not be paused, and have the same `generation` (pairing id) as the local link. This
  * prevents writes to a restored backup, or to an unrelated cluster at the same address.
+ *
+ * Each read also checks the link in `local`, because the sender notices a pause only at its next poll. It reads its
+ * own row first, so no write that follows the pause is sent.
  */
-export function fencedPeer(peer: Required<LinkedStore>, link: Link): LinkedStore {
+export function fencedPeer(peer: Required<LinkedStore>, link: Link, local?: KeyValueStore): LinkedStore {
   const key = linkKey({ keyspace: link.keyspace, other: link.own })
   let linkVersion: Version = absent
   return {
     async getMany(keys, options) {
-      const [row, ...rows] = await peer.getMany([key, ...keys], options)
-      const refusal = refusalOf(row!.exists ? parseLink(key, row!.value) : undefined, link)
+      const [[row, ...rows], own] = await Promise.all([
+        peer.getMany([key, ...keys], options),
+        local && getLink(local, link, {}),
+      ])
+      const refusal = own?.link?.paused
+        ? `${link.own} has paused the link: see dure link resume`
+        : refusalOf(row!.exists ? parseLink(key, row!.value) : undefined, link)
       if (refusal !== undefined) throw new DureError('unavailable', refusal, { retryable: true })
       linkVersion = row!.version
       return rows

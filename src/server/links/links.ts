@@ -147,7 +147,7 @@ export class Links {
       const { advice } = credentials
       await sendChanges({
         ...options,
-        to: { ...options.to, store: fencedPeer(remote, link) },
+        to: { ...options.to, store: fencedPeer(remote, link, this.#dependencies.store) },
         onProgress: (found) => {
           const needsAdvice = advice !== undefined && found.problem?.includes('certificates')
           progress.note(needsAdvice ? { ...found, problem: `${found.problem}; ${advice}` } : found)
