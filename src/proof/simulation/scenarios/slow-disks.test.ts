@@ -4,9 +4,9 @@ import { DrivenCluster, replacing } from './testing/driven-cluster.ts'
 
 const patient = { timeoutMs: 60_000 }
 
-function clusterOf(nodeCount: number, electionTimeoutMs = 400) {
+function clusterOf(nodeCount: number, { electionTimeoutMs = 400, seed = 1 } = {}) {
   const disks = Array.from({ length: nodeCount }, () => ({ stallMs: 0 }))
-  const cluster = new DrivenCluster(1, {
+  const cluster = new DrivenCluster(seed, {
     nodeCount,
     raft: { electionTimeoutMs },
     wrapRuntime: (runtime, id) =>
@@ -16,7 +16,7 @@ function clusterOf(nodeCount: number, electionTimeoutMs = 400) {
 }
 
 test('a single node starts on a disk that is slower than its election timeout', async () => {
-  const { cluster, disks } = clusterOf(1, 10)
+  const { cluster, disks } = clusterOf(1, { electionTimeoutMs: 10 })
   disks[0]!.stallMs = 30
   await cluster.play(async () => expect(cluster.node(1).status).toMatchObject({ state: 'leader', term: 1 }))
 })
@@ -43,6 +43,41 @@ test.each([2, 'all'] as const)(
       await orders.put('before', 1)
       for (const disk of disks) disk.stallMs = 2_000
       cluster.kill(cluster.node(1).groups[0]!.stateMachine.keyspaces.primaries.placementOf('orders')!.primary)
+      await orders.put('after', 2, patient)
+      expect((await orders.get('before', patient)).value).toBe(1)
+    })
+  },
+)
+
+test.each([2, 3].flatMap((seed) => [1, 2].map((acknowledge) => ({ seed, acknowledge }))))(
+  'a primary that wins an outdated epoch does not block the keyspace (acknowledge: $acknowledge, seed $seed)',
+  async ({ seed, acknowledge }) => {
+    const { cluster, disks } = clusterOf(5, { seed })
+    await cluster.play(async () => {
+      const dure = cluster.open()
+      await dure.createKeyspace('orders', { copy: 'primary', acknowledge })
+      await dure.keyspace('orders').put('before', 1)
+      await cluster.sleep(500)
+      const placementAt = (id: number) =>
+        cluster.node(id).groups[0]!.stateMachine.keyspaces.primaries.placementOf('orders')!
+      const { copies, primary, epoch } = placementAt(1)
+      const ids = [1, 2, 3, 4, 5]
+      const outsider = ids.find((id) => !copies.includes(id))!
+      const claimantOf = async (claimed: number) => {
+        const informed = () => ids.find((id) => cluster.node(id) && placementAt(id)?.epoch >= claimed)
+        await cluster.until(() => informed() !== undefined, 0.1)
+        return placementAt(informed()!).primary
+      }
+      cluster.kill(primary)
+      // One candidate is still syncing its vote when another claims the next epoch and crashes.
+      const slowDisk = disks[(await claimantOf(epoch + 1)) - 1]!
+      slowDisk.stallMs = 4_000
+      cluster.start(primary)
+      cluster.kill(await claimantOf(epoch + 2))
+      await cluster.sleep(20)
+      slowDisk.stallMs = 0
+
+      const orders = cluster.open(outsider).keyspace('orders')
       await orders.put('after', 2, patient)
       expect((await orders.get('before', patient)).value).toBe(1)
     })

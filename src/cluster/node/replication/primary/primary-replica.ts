@@ -222,11 +222,12 @@ export class PrimaryReplica {
     const { raft } = this.#group
     if (this.#isUnreachable) return
     this.#recordVacancy()
+    const isSuperseded = this.#row.placement.epoch > raft.term // A slow election can end after a later claim.
     if (raft.role !== 'leader') {
       this.#isHandingOver = false
       this.#acknowledged = []
       if (this.#isLossy) this.follow(this.#row)
-    } else if (isAlone) this.#group.appoint({ type: 'resign' })
+    } else if (isAlone || isSuperseded) this.#group.appoint({ type: 'resign' })
     else if (this.#row.placement.epoch === raft.term && !this.#isWriting) {
       if (this.#hasBegun(raft.term)) this.#checkReplicas(nowMs)
       else this.#recordEpochStart()
