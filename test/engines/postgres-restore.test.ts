@@ -11,6 +11,8 @@ import { connect, createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres, runPostgresProgram } from './postgres-server.ts'
 
 const POLL = { timeout: 30_000 }
+/** Crash recovery would sync every file of every database. Killing a server loses no unsynced write. */
+const NO_FSYNC = 'fsync = off\n'
 
 const dump = (url: string, ...flags: string[]) => runPostgresProgram('pg_dump', [...flags, url])
 const restore = (url: string, script: string, stops = 1) =>
@@ -18,7 +20,7 @@ const restore = (url: string, script: string, stops = 1) =>
 const tokenOf = (dure: Dure) => dure.lock('ledger', ({ token }) => token)
 
 describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 90_000 }, () => {
-  const server = new PostgresServer('wal_level = logical\nwal_retrieve_retry_interval = 200ms\n')
+  const server = new PostgresServer(`${NO_FSYNC}wal_level = logical\nwal_retrieve_retry_interval = 200ms\n`)
   beforeAll(() => server.start(), 60_000)
   afterAll(() => server[Symbol.asyncDispose]())
   beforeEach(() => {
@@ -148,7 +150,7 @@ describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 
   })
 
   test('each restore of a disk snapshot issues higher tokens, and rejects later cursors', async () => {
-    await using own = new PostgresServer()
+    await using own = new PostgresServer(NO_FSYNC)
     await own.start()
     const issue = async () => {
       await using dure = await openOn(own.url)
