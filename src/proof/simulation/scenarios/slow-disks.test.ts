@@ -84,6 +84,23 @@ test.each([2, 3].flatMap((seed) => [1, 2].map((acknowledge) => ({ seed, acknowle
   },
 )
 
+test('a replica with a fast disk becomes primary although its claim waits for slow disks', async () => {
+  const { cluster, disks } = clusterOf(5)
+  await cluster.play(async () => {
+    const dure = cluster.open()
+    await dure.createKeyspace('orders', { copy: 'primary', acknowledge: 2 })
+    const orders = dure.keyspace('orders')
+    await orders.put('before', 1)
+    const { copies, primary } = cluster
+      .node(1)
+      .groups[0]!.stateMachine.keyspaces.primaries.placementOf('orders')!
+    for (const [index, disk] of disks.entries()) if (!copies.includes(index + 1)) disk.stallMs = 3_000
+    cluster.kill(primary)
+    await orders.put('after', 2, patient)
+    expect((await orders.get('before', patient)).value).toBe(1)
+  })
+})
+
 test('disks that finish a sync every three seconds do not count as hung', async () => {
   const { cluster, disks } = clusterOf(3)
   await cluster.play(async () => {

@@ -25,7 +25,7 @@ import { AwaitedWrites } from './awaited-writes.ts'
 import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
 import { ownedRangeOf } from './owned-range.ts'
-import { type SendRequest, writePlacement } from './write-placement.ts'
+import { type SendRequest, withAdaptiveTimeout, writePlacement } from './write-placement.ts'
 
 /** A replica that has been silent for this long no longer blocks writes. */
 const SILENT_MS_MAX = 1_000
@@ -112,6 +112,7 @@ export class PrimaryReplica {
   #vacantPolls = 0
   #epochChangedMs = Number.NEGATIVE_INFINITY
   readonly #awaited: AwaitedWrites
+  readonly #ask: SendRequest
 
   constructor(
     name: string,
@@ -123,6 +124,7 @@ export class PrimaryReplica {
     this.#name = name
     this.#settings = settings
     this.#dependencies = dependencies
+    this.#ask = withAdaptiveTimeout(dependencies.ask, dependencies.runtime.clock, () => this.#diskDelayMs)
     this.#row = row
     this.#table = found.table
     this.#awaited = new AwaitedWrites(dependencies.open, () => this.#group.raft)
@@ -481,9 +483,7 @@ export class PrimaryReplica {
   #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
-    const ask: SendRequest = (request, timeoutMs, reply) =>
-      this.#dependencies.ask(request, timeoutMs + this.#diskDelayMs, reply)
-    writePlacement(ask, { name: this.#name, placement, version }, (isWritten) => {
+    writePlacement(this.#ask, { name: this.#name, placement, version }, (isWritten) => {
       this.#isWriting = false
       if (isWritten && !this.#isUnreachable) written()
     })

@@ -46,3 +46,24 @@ export function writePlacement(
     done(response.status === 'command' && response.result.kind === 'committed'),
   )
 }
+
+const EXTRA_TIMEOUT_MS_MAX = 10_000
+
+/**
+ * Extends each timeout by the duration of the previous request, or by the local disk's delay if that is longer. A commit
+ * also waits for the disks of other nodes, and a claim that commits after its timeout elects no primary.
+ */
+export function withAdaptiveTimeout(
+  ask: SendRequest,
+  clock: { monotonicMs(): number },
+  diskDelayMs: () => number,
+): SendRequest {
+  let previousMs = 0
+  return (request, timeoutMs, reply) => {
+    const startMs = clock.monotonicMs()
+    ask(request, timeoutMs + Math.max(previousMs, diskDelayMs()), (response) => {
+      previousMs = Math.min(Math.floor(clock.monotonicMs() - startMs), EXTRA_TIMEOUT_MS_MAX)
+      reply(response)
+    })
+  }
+}
