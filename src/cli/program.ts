@@ -106,7 +106,7 @@ const examples = [
   ['dure up', 'five nodes on this machine'],
   ['dure status', 'the role and lag of each node'],
   ['dure queue list', 'queues and their backlogs'],
-  ['dure dead-letter list', 'jobs and events that failed'],
+  ['dure dead-letter list mails', 'the failed jobs of a queue'],
   ['dure dashboard --postgres $DATABASE_URL', 'the dashboard, on PostgreSQL'],
   [`dure put city:seoul '{"population":9602000}'`, ''],
   ['dure get city:seoul --json', 'a value and its version'],

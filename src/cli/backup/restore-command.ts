@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { PASSPHRASE } from '../../cluster/node/backup/file/read-backup.ts'
-import { formatCount } from '../../foundation/text/counted.ts'
+import { counted, formatCount } from '../../foundation/text/counted.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { contentsJson, contentsText, warnOfMissing } from '../copy/show-contents.ts'
@@ -75,7 +75,7 @@ async function restore(
   }
   const what = own.embedded
     ? 'a directory for one process'
-    : `cluster ${restored.clusterId} of ${nodes} nodes`
+    : `cluster ${restored.clusterId} of ${counted(nodes, 'node')}`
   context.shell.stderr.write(contentsText(restored.contents, stderr))
   warnOfMissing(context, restored.contents)
   say(context, `${stderr('good', 'restored')}  ${what} in ${own.into}, in ${formatDuration(tookMs)}`)

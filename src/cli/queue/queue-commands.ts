@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { Dure } from '../../app/dure.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -55,10 +55,11 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
   queue
     .command('run <queue> <program...>')
     .description('run a worker program, and scale the number of its processes with the backlog')
-    .option('--processes <least-most>', 'minimum and maximum number of processes', fromTo(999), {
-      least: 1,
-      most: 4,
-    })
+    .addOption(
+      new Option('--processes <least-most>', 'minimum and maximum number of processes')
+        .argParser(fromTo(999))
+        .default({ least: 1, most: 4 }, '1-4'),
+    )
     .action((name, words, _own, command) => runQueueWorkers(context, name, words, command.optsWithGlobals()))
 }
 
