@@ -187,7 +187,7 @@ export const participantOf =
     )
     // Return a stub, because a real `Response` reads its body from a stream, whose timing would make the simulation
     // nondeterministic.
-    return { status, text: async () => text } as Response
+    return { status, headers: new Headers(), text: async () => text } as Response
   }
 
 const reservation: DataKind = {
