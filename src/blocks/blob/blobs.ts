@@ -249,7 +249,7 @@ export class Blobs<Metadata = unknown> {
   async #createKeyspace(call: CallOptions): Promise<void> {
     if (this.#replication === undefined) return
     const keyspace = blobKeyspace(this.name)
-    // Every user may read the settings, but `createKeyspace` needs an operator's role.
+    // Every user may read the settings, but `createKeyspace` needs an administrator's role.
     if (!isDeepStrictEqual(await settingsOf(this.#context.store, keyspace, call), this.#replication))
       await createKeyspace(this.#context, keyspace, this.#replication, call)
   }

@@ -66,7 +66,7 @@ export interface TopicOptions<Data> {
    */
   readonly key?: (data: Data) => string
   /**
-   * Retention period in milliseconds. Older events are removed once every consumer group has handled them. By default
+   * Retention period in milliseconds. Older events are removed once every group and projection has handled them. By default
    * events are kept until `trim`. The processes that publish or subscribe with this option apply it at intervals of a
    * tenth of the period (at least a second, at most an hour).
    */

@@ -43,7 +43,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .action((topics, _own, command) => printAsyncApi(context, topics, command.optsWithGlobals()))
   topic
     .command('trim <topic>')
-    .description('permanently delete events that every consumer group has processed')
+    .description('permanently delete events that every group and projection has processed')
     .option('--older-than <duration>', 'delete events older than this, such as 12h or 30d', duration)
     .option('--up-to <cursor>', 'delete events up to and including this cursor')
     .action((name, _own, command) => trimTopic(context, name, command.optsWithGlobals()))

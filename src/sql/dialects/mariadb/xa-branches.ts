@@ -198,6 +198,7 @@ function branchOn(
       await finishOn(connection, id, 'rollback')
       giveBack(connection)
     } catch {
+      // The server rolls back an unprepared branch when its connection closes.
       connection.destroy()
     }
   }
