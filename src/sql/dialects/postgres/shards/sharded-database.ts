@@ -26,7 +26,7 @@ import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/
 import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
 import { checkGroupedTypes } from './grouped-types.ts'
-import { refuseMixedNulls } from './json-nulls.ts'
+import { refuseMixedNulls } from './json-groups.ts'
 import { keepingMicroseconds } from './microseconds.ts'
 import { findTableIn } from './move-rows.ts'
 import { sqlRunner } from './move-session.ts'
