@@ -102,6 +102,29 @@ test('a compensation replays the failure of an added step that the function has 
   expect(await app.run.state()).toMatchObject({ state: 'undone' })
 })
 
+test.for([
+  ['another added step fails', false, ['invoice', 'ship by invoice']],
+  ['it rethrows', true, ['invoice', expect.stringContaining('ship')]],
+] as const)('the fallback of an added step is compensated if %s', async ([, rethrows, expected]) => {
+  const undone: string[] = []
+  let isNew = false
+  await using app = await started(async (steps) => {
+    let payment = 'card'
+    if (isNew) {
+      await steps.step('card', bug, { attempts: 1 }).catch(async (error) => {
+        payment = await steps.step('invoice', () => 'invoice', { undo: () => undone.push('invoice') })
+        if (rethrows) throw error
+      })
+      await steps.step('audit', bug, { attempts: 1 })
+    }
+    await steps.step('ship', () => {}, { undo: () => undone.push(`ship by ${payment}`) })
+    await steps.sleep('wait', MINUTE)
+  })
+  isNew = true
+  await app.dure.advance(2 * MINUTE)
+  expect([(await app.run.state())?.state, undone]).toEqual(['undone', expected])
+})
+
 async function withCoolingOff(steps: Steps, fees: number[]): Promise<void> {
   let fee = 0
   await steps.step('pay', () => {}, { undo: () => fees.push(fee) })

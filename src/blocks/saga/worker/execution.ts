@@ -76,6 +76,11 @@ export class Execution implements Steps {
     return this.#scheduler.isBehind
   }
 
+  /** Whether the step threw, and the function then went on to another step. */
+  hasHandledFailure(step: string): boolean {
+    return this.#scheduler.handledFailures.has(step)
+  }
+
   isAsleep(step: string): boolean {
     const { journal, calls } = this.#scheduler
     return journal.steps.get(step)?.kind === 'sleep' && calls.pendingNames.has(step)

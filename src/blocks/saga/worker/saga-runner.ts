@@ -288,11 +288,16 @@ export class SagaRunner {
     const isAtAddedStep =
       !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
     if (blocking.length === 0 && !isAtAddedStep) return { compensations, failed }
-    const second = await this.#replay(journal, blocking)
+    const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
+    // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
+    const unhandled = blocking.filter((name) => !execution.hasHandledFailure(name))
+    let second = await this.#replay(journal, unhandled)
+    if (unhandled.length < blocking.length && !isUseful(second))
+      second = await this.#replay(journal, blocking)
     // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
-    return missing.some((name) => second.compensations.has(name))
-      ? second
-      : { compensations, failed: second.failed ?? failed }
+    if (!isUseful(second)) return { compensations, failed: second.failed ?? failed }
+    // Only the first replay reaches the steps that handle a skipped failure.
+    return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
   }
 
   async #complete(
