@@ -5,35 +5,52 @@ import type { MergeOptions } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { postgresValues } from './order-values.ts'
 
-const JSONB = 3802
+const JSON_TYPES: Readonly<Record<number, string>> = { 3802: 'jsonb', 3807: 'jsonb[]' }
+/** A JavaScript number holds every decimal with this many significant digits. */
+const EXACT_DIGITS = 15
+
+/** Whether different values of the server may have been parsed to this one: a null, or a number that looks rounded. */
+function isAmbiguous(value: unknown): boolean {
+  if (typeof value === 'number')
+    return Math.abs(value) > Number.MAX_SAFE_INTEGER || Number(value.toPrecision(EXACT_DIGITS)) !== value
+  if (typeof value !== 'object') return false
+  // A null property is always a JSON null.
+  return (
+    value === null ||
+    Object.values(value).some((each) => (each !== null || Array.isArray(value)) && isAmbiguous(each))
+  )
+}
 
 /**
- * Refuses to combine one shard's JSON null with another's SQL null. Both arrive as `null`, so the shards are asked
- * which they have, but only if groups with a null are about to be combined.
+ * Refuses to combine different JSON values that look equal once parsed, such as a JSON null and an SQL null. The shards
+ * are asked for the exact values, but only if groups with an ambiguous one are about to be combined.
  */
-export async function refuseMixedNulls(
+export async function checkJsonGroups(
   results: readonly ShardResult<FieldDef>[],
   combine: NonNullable<MergeOptions['combine']>,
   poolOf: (shard: string) => Pool,
 ): Promise<void> {
-  const { fields } = results[0]!
+  const { fields, shard: first } = results[0]!
   for (const [index, { name, dataTypeID }] of fields.entries()) {
-    if (dataTypeID !== JSONB) continue
+    const type = JSON_TYPES[dataTypeID]
+    if (type === undefined) continue
     // The value is undefined if a library has renamed the column.
     const groups = results
       .flatMap((result) => [...groupsOf(result, combine, postgresValues)])
-      .filter(([, row]) => (row[name] ?? null) === null)
+      .filter(([, row]) => isAmbiguous(row[name] ?? null))
     if (new Map(groups).size === groups.length) continue
     const found = results.map(async ({ shard, text, values }) => {
-      const sql = `select distinct jsonb_typeof(c${index}) as kind from (${text.replace(/;\s*$/, '')}
+      const sql = `select distinct c${index}::text as exact from (${text.replace(/;\s*$/, '')}
         ) t (${fields.map((_, i) => `c${i}`)})`
-      return (await poolOf(shard).query(sql, [...values])).rows.map(({ kind }) => kind)
+      return (await poolOf(shard).query(sql, [...values])).rows.map(({ exact }) => exact)
     })
-    const kinds = (await Promise.all(found)).flat()
-    if (kinds.includes('null') && kinds.includes(null))
+    // A server compares them, because different strings such as 1 and 1.0 may be equal.
+    const distinct = `select distinct exact::${type} from unnest($1::text[]) as exact`
+    const { rows } = await poolOf(first).query(distinct, [(await Promise.all(found)).flat()])
+    if (new Set(rows.map((row) => JSON.stringify(row))).size < rows.length)
       refuseMerge(
-        `${name} has JSON nulls and SQL nulls, which look equal`,
-        `group by "nullif(…, 'null')", or cast it to text`,
+        `${name} has different values that look equal, such as JSON null and SQL null, or integers above 2^53`,
+        `cast it to text, or for nulls group by "nullif(…, 'null')"`,
       )
   }
 }

@@ -26,7 +26,7 @@ import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/
 import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
 import { checkGroupedTypes } from './grouped-types.ts'
-import { refuseMixedNulls } from './json-groups.ts'
+import { checkJsonGroups } from './json-groups.ts'
 import { keepingMicroseconds } from './microseconds.ts'
 import { findTableIn } from './move-rows.ts'
 import { sqlRunner } from './move-session.ts'
@@ -169,7 +169,7 @@ export class ShardedDatabase implements AsyncDisposable {
         )
     }
     if (combine !== undefined)
-      await refuseMixedNulls(asked, combine, (shard) => this.#databases.get(shard)!.pool)
+      await checkJsonGroups(asked, combine, (shard) => this.#databases.get(shard)!.pool)
     return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]
   }
 
