@@ -5,12 +5,14 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { DureError, prefixRange } from '../../src/entries/index.ts'
+import { DureError } from '../../src/entries/index.ts'
+import { countRows } from './count-rows.ts'
 import { connect, type Order, PARCELS, shop } from './shop.ts'
 import { MIB, stores } from './stores.ts'
 
 const MINUTE_MS = 60_000
-const ORDER_INTERVAL_MS = 200
+/** An order takes about 35 commits. */
+const ORDER_INTERVAL_MS = 500
 const CUSTOMERS = 47
 const DEPLOY_MINUTES = 5
 
@@ -109,13 +111,11 @@ async function measure(): Promise<Record<string, number>> {
   assert(sorted.length > 0, 'no order completed for a minute')
   workers[0]!.send('heap')
   const [heapBytes] = await once(workers[0]!, 'message')
-  let rows = 0
-  for await (const _ of dure.store.range(prefixRange(new Uint8Array()))) rows++
   return {
     'p50 ms': sorted[sorted.length >> 1]!,
     'max ms': sorted.at(-1)!,
     'worker heap MiB': heapBytes / MIB,
-    rows,
+    ...(await countRows(dure)),
   }
 }
 

@@ -78,6 +78,9 @@ export function shop(dure: Dure, release = 0) {
       (sale) => confirming((tx) => book(tx, 'billed', sale.data, sale.data.amount))(sale),
       { concurrency: 10 },
     )
+  }
+
+  function scheduleReports(): void {
     dure.schedule('report', { everyMs: 10_000 }, (run) =>
       dure.lock('reports', async () => {
         const reports = dure.blobs('reports')
@@ -87,5 +90,5 @@ export function shop(dure: Dure, release = 0) {
     )
   }
 
-  return { books, holds, orders, revenue, work }
+  return { books, holds, orders, revenue, scheduleReports, work }
 }

@@ -9,4 +9,6 @@ process.on('message', () => {
 process.once('disconnect', () => process.exit(1))
 const dure = await connect(addresses)
 process.once('SIGTERM', () => dure.close({ timeoutMs: 10_000 }).then(() => process.exit()))
-await shop(dure, Number(release)).work()
+const { scheduleReports, work } = shop(dure, Number(release))
+await work()
+scheduleReports()
