@@ -315,6 +315,24 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     expect(await sql(`${copied} and due is null`)).toEqual([])
   })
 
+  test('the time that a directory was closed counts against TTLs, but not against idempotency records', async () => {
+    const directory = join(root, 'closed')
+    const now = Date.now
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() - DAY_MS / 2)
+    await using({ directory }, async (dure) => {
+      await dure.keyspace('sessions').put('a', 1, { ttlMs: DAY_MS })
+      await dure.transact(() => 1, { idempotencyKey: 'a' })
+    })
+    clock.mockRestore()
+    await copy(directory, server.url, '--to-schema', 'closed')
+    const hoursLeft = (prefix: string) =>
+      sql(
+        `select (extract(epoch from due - now()) / 3600)::int as hours from closed.entry where key like '${prefix}%'`,
+      )
+    expect(await hoursLeft('sessions')).toEqual([{ hours: 12 }])
+    expect(await hoursLeft('+once')).toEqual([{ hours: 24 }])
+  })
+
   test('queue activity survives a backup, a restore and a copy in both directions', async () => {
     const [from, file, restored, back] = ['', '.dure', '-restored', '-back'].map((end) =>
       join(root, `activity${end}`),

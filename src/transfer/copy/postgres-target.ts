@@ -1,5 +1,5 @@
 import { Isolation } from '../../cluster/node/backup/isolation.ts'
-import { internalSpaceOf, recordOf } from '../../cluster/node/backup/portable-rows.ts'
+import { internalSpaceOf, recordConverter } from '../../cluster/node/backup/portable-rows.ts'
 import { RESTORED_INDEX_GAP } from '../../cluster/node/backup/seed-directory.ts'
 import { PostgresSink } from '../../engines/postgres/copy/postgres-sink.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -97,10 +97,11 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
   // includes `counter`, because a restore adds rows that have `counter` as their version.
   const resumedRows = await sink.begin(`${purpose === 'copy' ? 'copy' : counter} ${survey.fingerprint}`)
   const [written, found] = [new Checksum(), new Checksum()]
+  const recordOf = recordConverter(header.logTimeMs)
   for await (const rows of isolation.isolate(snapshot.chunks())) {
     signal.throwIfAborted()
     const records = rows.flatMap((row) =>
-      CLUSTER_SPACES.has(internalSpaceOf(row.key)) ? [] : (recordOf(row, header.logTimeMs) ?? []),
+      CLUSTER_SPACES.has(internalSpaceOf(row.key)) ? [] : (recordOf(row) ?? []),
     )
     await sink.write(records)
     addRecords(written, records)

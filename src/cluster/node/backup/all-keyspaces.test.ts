@@ -305,3 +305,19 @@ test('a restored leaderless value still expires, and its space is reclaimed', as
   expect(isReclaimed()).toBe(true)
   expect((await restored.run(carts.get('a'))).exists).toBe(false)
 })
+
+test.for([1, 2, 3])('a backup from node %i counts the idle time before it against TTLs', async (from) => {
+  const [site, restored] = [new Site(3), new Site(3, 10)]
+  const dure = await site.start()
+  await site.run(dure.createKeyspace('split', { split: 'ring', partitions: 2 }))
+  await site.run(dure.createKeyspace('primary', { copy: 'primary' }))
+  const names = ['ordinary', 'split', 'primary']
+  for (const name of names) await site.run(dure.keyspace(name).put('a', 1, { ttlMs: 50_000 }))
+  await site.world.runAwaiting(() => false, { withinMs: 30_000 })
+  const copy = await restored.restore(await site.read(await site.open(from)))
+  const exist = () =>
+    restored.run(Promise.all(names.map(async (name) => (await copy.keyspace(name).get('a')).exists)))
+  expect(await exist()).toEqual([true, true, true])
+  await restored.world.runAwaiting(() => false, { withinMs: 25_000 })
+  expect(await exist()).toEqual([false, false, false])
+})

@@ -5,6 +5,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { BackupHeader, MissingData } from '../../storage/snapshot/backup-format.ts'
 import { decodeChunk } from '../../storage/table/chunk-codec.ts'
 import type { Table, TablePosition, TableSnapshot } from '../../storage/table/table.ts'
+import { encodeCommand } from '../../wire/command/codec.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../options/node-options.ts'
 import type { Reply } from '../routing/open-requests.ts'
@@ -45,6 +46,8 @@ export interface BackupDependencies {
   readonly clusterId: string
   readonly nodeId: NodeId
   readonly table: Table
+  /** Whether the group has a lease, or a key with a TTL. It may read the table. */
+  readonly canExpire: () => boolean
   /** Flushes the state machine's applied changes to its table on disk. */
   readonly flush: (done: () => void) => void
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
@@ -55,6 +58,8 @@ const OPEN_MAX = 2
 /** How often to check whether this node has applied the log up to the index that the backup must include. */
 const POLL_MS = 5
 const RETRY_MS = 50
+/** The share of the timeout for which a backup waits for log time to advance. */
+const ADVANCE_SHARE = 0.1
 
 /**
  * Serves backups from a node's own table.
@@ -92,7 +97,8 @@ export class Backups {
       this.#preparing--
       done(error, source)
     }
-    if (isConfirmed) this.#readPoint(deadlineMs, finish)
+    if (isConfirmed)
+      this.#readPoint(deadlineMs, finish, (index) => this.#advanceTime(index, deadlineMs, finish))
     else this.#whenDurable(this.#dependencies.table.position.index, deadlineMs, finish)
   }
 
@@ -104,15 +110,38 @@ export class Backups {
   }
 
   /**
+   * Log time advances only with a command, so the TTLs in the snapshot of an idle group would otherwise be too long.
+   * A failure is ignored, because a group that refuses writes must still be backed up.
+   */
+  #advanceTime(index: LogIndex, deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
+    const { canExpire, request } = this.#dependencies
+    const openAt = (at: LogIndex): void => this.#whenDurable(at, deadlineMs, done)
+    let isNeeded: boolean
+    try {
+      isNeeded = !this.#isClosed && canExpire()
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      return done(error, undefined)
+    }
+    if (!isNeeded) return openAt(index)
+    const command = encodeCommand({ kind: 'advance-time', logTimeMs: 0 })
+    const timeoutMs = Math.max(1, (deadlineMs - this.#nowMs()) * ADVANCE_SHARE)
+    request({ kind: 'command', command }, timeoutMs, (response) => {
+      if (response.status === 'error') openAt(index)
+      else this.#readPoint(deadlineMs, done, openAt)
+    })
+  }
+
+  /**
    * Asks the leader for the log index that the backup must include. Retries until the deadline, because a failed leader
    * is replaced within a second or two.
    */
-  #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
+  #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>, next: (index: LogIndex) => void): void {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
     this.#dependencies.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
         // The returned cursor points to the start of the next log entry, so the last committed index is one lower.
-        return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
+        return next(logIndex(response.position.index - 1))
       }
       if (response.status !== 'error') {
         return done(
@@ -122,7 +151,7 @@ export class Backups {
       }
       const { code, message, retryable } = response
       if (retryable && !this.#isClosed && this.#nowMs() + RETRY_MS < deadlineMs) {
-        this.#dependencies.runtime.timer(RETRY_MS, () => this.#readPoint(deadlineMs, done))
+        this.#dependencies.runtime.timer(RETRY_MS, () => this.#readPoint(deadlineMs, done, next))
         return
       }
       done(new DureError(code, `no read point for the backup: ${message}`, { retryable }), undefined)

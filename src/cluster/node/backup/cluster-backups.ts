@@ -336,6 +336,7 @@ export class ClusterBackups {
         clusterId,
         nodeId,
         table: group.table,
+        canExpire: () => group.stateMachine.nextDueMs !== undefined,
         flush: (flushed) => group.flush(flushed),
         request: (request, requestMs, reply) => ask(id, request, requestMs, reply),
       })

@@ -10,7 +10,14 @@ import {
 } from '../../../ports/key-value/restore-markers.ts'
 import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Row } from '../../storage/table/table.ts'
-import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
+import {
+  INDEXED_KEY_AT,
+  rowContent,
+  rowVersion,
+  space,
+  userRowKey,
+  userRowValue,
+} from '../state-machine/row.ts'
 
 export interface PausedLink {
   readonly keyspace: string
@@ -39,8 +46,6 @@ export type Purpose = 'copy' | 'restore'
  */
 const DROPPED = ['+service\0']
 const PLUS = 0x2b
-/** The offset of the user key in a lease or expiry index row, where it follows a lease id or a time. */
-const INDEXED_KEY_AT = 9
 const outboxPauseRow = userRowKey(outboxPauseKey)
 
 /**

@@ -6,7 +6,9 @@ import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
 import type { Row } from '../../storage/table/table.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import { ClosedTime } from '../state-machine/expiry/closed-time.ts'
 import {
+  INDEXED_KEY_AT,
   numberAt,
   putNumber,
   rowAttachment,
@@ -39,16 +41,29 @@ export function belongsToLease(found: Row): boolean {
 }
 
 /**
- * Converts a table row of the system group to an engine-independent record. Undefined for a row that only Dure's own
- * state machine needs.
+ * Returns a function that converts the system group's table rows, in key order, to engine-independent records. It
+ * returns undefined for a row that only Dure's own state machine needs.
  */
-export function recordOf(row: Row, logTimeMs: number): StoreRecord | undefined {
-  if (row.key[0] === space.sequence)
-    return { kind: 'sequence', key: row.key.subarray(1), last: numberAt(row.value, 0) }
-  if (row.key[0] !== space.user || belongsToLease(row)) return undefined
-  const attachment = rowAttachment(row.value)
-  const ttlMs = attachment?.kind === 'expiry' ? Math.max(1, attachment.expiresAtMs - logTimeMs) : undefined
-  return { kind: 'row', ...storedRow(row), ttlMs }
+export function recordConverter(logTimeMs: number): (row: Row) => StoreRecord | undefined {
+  const closedTime = new ClosedTime()
+  /** The closed time that the source would add to a key at its expiry. Other engines need it in the TTL. */
+  const extensionsMs = new Map<string, number>()
+  return (row) => {
+    if (row.key[0] === space.time) closedTime.load(row.value)
+    if (row.key[0] === space.expiry) {
+      const key = row.key.subarray(INDEXED_KEY_AT)
+      const extension = closedTime.extension(key, () => row.value)
+      if (extension?.byMs) extensionsMs.set(text(key), extension.byMs)
+    }
+    if (row.key[0] === space.sequence)
+      return { kind: 'sequence', key: row.key.subarray(1), last: numberAt(row.value, 0) }
+    if (row.key[0] !== space.user || belongsToLease(row)) return undefined
+    const stored = storedRow(row)
+    const attachment = rowAttachment(row.value)
+    if (attachment?.kind !== 'expiry') return { kind: 'row', ...stored, ttlMs: undefined }
+    const expiresAtMs = attachment.expiresAtMs + (extensionsMs.get(text(stored.key)) ?? 0)
+    return { kind: 'row', ...stored, ttlMs: Math.max(1, expiresAtMs - logTimeMs) }
+  }
 }
 
 /**

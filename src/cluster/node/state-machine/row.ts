@@ -42,6 +42,9 @@ export const space = {
 /** The first table key after all user keys. */
 export const userSpaceEnd: Uint8Array = new Uint8Array([space.user + 1])
 
+/** The offset of the user key in a lease or expiry index row, where it follows a lease id or a time. */
+export const INDEXED_KEY_AT = 9
+
 const VERSION_BYTES = 8
 /**
  * Flag in the first byte of a row's version: if set, a lease or expiry time is stored between the version and the
