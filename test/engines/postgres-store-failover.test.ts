@@ -7,6 +7,7 @@ import { utf8 } from '../../src/foundation/bytes.ts'
 import { sessions } from '../../src/integrations/hono.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { type TestPostgres, testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
+import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { requirePostgres } from './postgres-server.ts'
 
 const key = utf8('a')
@@ -43,6 +44,25 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL with a replica', { 
     const seen = []
     for await (const { version } of watch) if (seen.push(version) === 2) break
     expect(seen).toEqual([first.version, second.version])
+  })
+
+  test('calls that reach the replica before its promotion are retried', async () => {
+    await using servers = await testPostgres({ replicas: 1, synchronous: true })
+    await using store = await open(servers)
+    const callAll = (call: typeof patient) => [
+      store.get(key, call),
+      store.getMany!([key, utf8('b')], call),
+      collect(store.range(prefixRange(key), call)),
+      collect(store.range(prefixRange(key), { ...call, limit: 1 })),
+      store.cursor(call),
+      store.put(key, utf8('1'), call),
+      store.lease({ ttlMs: 120_000, ...call }),
+    ]
+    await Promise.all(callAll(patient))
+    await expect.poll(() => servers.query('2', 'select from dure.entry')).toHaveLength(1)
+    await servers.kill('1')
+    const codes = callAll({ timeoutMs: 2_000 }).map((call) => call.catch(({ code }) => code))
+    expect(await Promise.all(codes)).toEqual(codes.map(() => 'timeout'))
   })
 
   test('a session sees its order and what transact wrote with it, on another process and beside a stale replica', async () => {

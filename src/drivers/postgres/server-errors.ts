@@ -16,9 +16,14 @@ const USER_ERROR_CODES = /^(28|3D|42|22|0A)/
  */
 const REJECTED_CONNECTION_CODES = /^(ENOTFOUND|28|3D)|CERT|UNABLE_TO_VERIFY/
 
+/** A replica refuses to plan a statement on an unlogged table. The routine's name, unlike the message, is not translated. */
+const isUnloggedOnReplica = (error: unknown): boolean =>
+  codeOf(error) === '0A000' && (error as { readonly routine?: string }).routine === 'get_relation_info'
+
 /** Whether the same query may succeed a little later. */
 export const isTransientServerError = (error: unknown): boolean =>
   TRANSIENT_CODES.test(codeOf(error)) ||
+  isUnloggedOnReplica(error) ||
   (codeOf(error) === '' && TRANSIENT_MESSAGES.test(String((error as Error | undefined)?.message)))
 
 /** Whether a working server rolled the statement back: after a conflict, a deadlock, a lock timeout or a statement timeout. */
