@@ -1,10 +1,13 @@
 import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
+import { internal } from '../../foundation/internal.ts'
 import { testDure } from '../../proof/application/test-dure.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { keepKey } from './abandoned-topics.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
+import { trimTopic } from './trim.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
@@ -27,6 +30,20 @@ test('a quiet topic loses all its events after keepMs, then costs nothing, and c
   expect(await tokens.publish('c')).toEqual({ cursor: '3' })
   await dure.advance(2 * MINUTE)
   expect(await dure.published(tokens)).toEqual([])
+})
+
+test('a trim continues after another one has removed the events that it was about to read', async () => {
+  await using dure = await testDure()
+  const topic = dure.topic('t')
+  for (const data of ['a', 'b']) await topic.publish(data)
+  await dure.advance(2 * MINUTE)
+  await topic.publish('c')
+  const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
+  await trimTopic(context, 't', { olderThanMs: MINUTE }, async (end) => {
+    await topic.trim({ upTo: '1' })
+    return end
+  })
+  expect(await dure.published(topic)).toEqual(['c'])
 })
 
 test('a topic does not inherit the keepMs of a removed topic with its name', async () => {

@@ -2,7 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
-import { after, countBetween, earlier, positionFromText } from '../../ports/event-log/position.ts'
+import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -87,16 +87,24 @@ export async function trimTopic(
   async function firstSince(timeMs: number): Promise<LogPosition> {
     let [next, to] = [start, before]
     scan: while (countBetween(next, to) > 0) {
-      for await (const events of log.read(topic, { from: next, to })) {
-        for (const event of events) {
-          next = after(next, event)
-          if (event.timeMs < timeMs) continue
-          // Stop reading this partition, which has reached the cutoff time. The others may still have older events.
-          to = to.with(event.partition, event.offset)
-          continue scan
+      try {
+        for await (const events of log.read(topic, { from: next, to })) {
+          for (const event of events) {
+            next = after(next, event)
+            if (event.timeMs < timeMs) continue
+            // Stop reading this partition, which has reached the cutoff time. The others may still have older events.
+            to = to.with(event.partition, event.offset)
+            continue scan
+          }
         }
+        break
+      } catch (error) {
+        if (!hasCode(error, 'compacted')) throw error
+        // Another process has trimmed the topic meanwhile.
+        const retained = (await log.extent(topic)).start
+        if (countBetween(next, retained) === 0) throw error
+        next = later(next, retained)
       }
-      break
     }
     return earlier(next, to)
   }
