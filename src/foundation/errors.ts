@@ -37,7 +37,7 @@ export type ErrorCode =
   | 'step-failed' // a saga step exhausted its attempts
   | 'timeout' // the deadline passed
   | 'unavailable' // there is no quorum or no connection
-  | 'undone' // a saga failed or was cancelled, and its completed steps were compensated
+  | 'undone' // a saga failed or was cancelled, and the steps that began were compensated
   | 'unknown-event' // an event was written by a newer program, or has a shape that this one rejects
   | 'unsupported' // the engine or combination of options cannot provide the requested feature
   | 'wrong-cluster' // the peer belongs to another cluster
