@@ -67,7 +67,7 @@ const show = (state: State): string => {
   )
   return JSON.stringify(
     sorted.sort(([a], [b]) => a - b),
-    (_, value) => (value instanceof Uint8Array ? value.join() : value),
+    (_, value) => (value instanceof Uint8Array ? Buffer.from(value).toString('base64') : value),
   )
 }
 
