@@ -442,3 +442,15 @@ test('a unique value stays taken for a release whose schema strips the field tha
   await expect(older.put('newcomer', { email: 'ann' })).rejects.toMatchObject({ code: 'not-unique' })
   expect((await newer.index('email').get('ann')).key).toBe('owner')
 })
+
+test('an unreadable row cannot take back a unique value that it once shared with another row', async () => {
+  const { dure, plain } = await setUp()
+  const items = dure.keyspace<Item>('items', {
+    schema: z.object({ n: z.number().max(1), code: z.string() }),
+    indexes,
+  })
+  for (const key of ['a', 'b']) await plain.put(key, { n: 1, code: 'x' })
+  await expect(items.index('code').ready()).rejects.toMatchObject({ code: 'not-unique' })
+  await plain.put('b', { n: 2, code: 'y' })
+  await expect(items.put('b', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
+})

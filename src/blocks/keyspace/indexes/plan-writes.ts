@@ -414,10 +414,9 @@ export class WritePlanner {
   async #isEntryCurrent(key: Binary, { index, slot }: UniqueClaim): Promise<boolean> {
     const { layout } = this.#space
     const [row, stored] = await this.#call.get([layout.row(key), layout.record(key)])
-    const record = decodeRecord(stored!)
-    // A second slot is a marker that the entry may be out of date.
-    const slots = record.slots.filter((each) => indexOfSlot(each) === index.name)
-    return row!.exists && record.checksum === checksum(row!.value) && slots.length === 1 && slots[0] === slot
+    if (!row!.exists) return false
+    const { slots, isCurrent } = storedSlots(decodeRecord(stored!), index, row!.value)
+    return isCurrent && slots[0] === slot
   }
 
   async #slotsOfRow(index: DeclaredIndex, key: Binary, bytes: Uint8Array): Promise<readonly Slot[]> {
@@ -428,7 +427,9 @@ export class WritePlanner {
     } catch {
       // Another release may be able to read the row, so it holds every value that it may have.
       const [record] = await this.#call.get([space.layout.record(key)])
-      const slots = decodeRecord(record!).slots.filter((slot) => indexOfSlot(slot) === index.name)
+      const stored = storedSlots(decodeRecord(record!), index, bytes)
+      // An outdated entry does not entitle the row itself to a value that another row has.
+      const slots = stored.isCurrent || !this.#writes.some((write) => write.key === key) ? stored.slots : []
       const estimate = estimatedValueOf(space, index, key, bytes)
       return estimate === undefined ? slots : [...slots, slotOf(index.name, estimate)]
     }
@@ -441,6 +442,17 @@ export class WritePlanner {
       `${this.#space.where}: cannot write the key ${quotedKey(write.key)}: the key ${quotedKey(other)} already has the value ${value} in the unique index ${index.name}; use another value, or change that row first`,
     )
   }
+}
+
+/** A row's entries in one index, and whether they were computed from its present value. */
+function storedSlots(
+  record: RowRecord,
+  index: DeclaredIndex,
+  bytes: Uint8Array,
+): { readonly slots: Slot[]; readonly isCurrent: boolean } {
+  const slots = record.slots.filter((slot) => indexOfSlot(slot) === index.name)
+  // A second slot is a marker that the entry may be out of date.
+  return { slots, isCurrent: slots.length === 1 && record.checksum === checksum(bytes) }
 }
 
 const indexesOf = (claims: readonly UniqueClaim[]): DeclaredIndex[] => [
