@@ -11,6 +11,7 @@ import type { PublishedEvent } from './event.ts'
 import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
+import { readRetained } from './inspect.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** A page of events ends once this many bytes have been read. */
@@ -60,8 +61,9 @@ export async function readEventPage(
   const items: PublishedEvent<unknown>[] = []
   let [scanned, sizeBytes] = [0, 0]
   const range = { from: position, isSavedCursor: from !== 'start' && from !== 'latest', to: end }
-  for await (const events of log.read(topic, { ...range, signal: call.signal })) {
-    for (const event of events) {
+  for await (const batch of readRetained(log, topic, { ...range, end, signal: call.signal })) {
+    position = later(position, batch.start)
+    for (const event of batch.events) {
       if (items.length === limit || sizeBytes >= PAGE_BYTES || scanned++ === SCANNED_EVENTS_MAX)
         return { items, next: positionToText(position) }
       position = after(position, event)

@@ -9,6 +9,7 @@ import { jsonCodec } from '../keyspace/value-codec.ts'
 import { GroupRows, offsetId, partsOf } from './group/storage/group-rows.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { StoredProgress } from './group/storage/stored-progress.ts'
+import { readRetained } from './inspect.ts'
 
 /** The state of an event in one consumer group. An event is still `waiting` while its handler runs. */
 export interface Handling {
@@ -92,7 +93,7 @@ export async function choreographiesOf(
     // Events that are published after this point are not included.
     const { start, end } = await log.extent(topic, readOptions)
     const groups = await groupsOf(store, topic, readOptions)
-    for await (const events of log.read(topic, { from: start, to: end })) {
+    for await (const { events } of readRetained(log, topic, { from: start, to: end, end })) {
       for (const event of events) {
         if (only !== undefined && event.key !== only) continue
         const related = eventsByKey.get(event.key) ?? []

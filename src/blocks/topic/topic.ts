@@ -7,7 +7,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, positionToText } from '../../ports/event-log/position.ts'
+import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -37,7 +37,7 @@ import { createGroup } from './group/storage/create-group.ts'
 import { type DeadEvent, deadLetters, type EventCodec } from './group/storage/dead-letters.ts'
 import { forgetGroup } from './group/storage/forget-group.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
-import { type GroupState, inspectTopic } from './inspect.ts'
+import { type GroupState, inspectTopic, readRetained } from './inspect.ts'
 import {
   foreignPublishOptions,
   foreignReadOptions,
@@ -302,8 +302,9 @@ export class Topic<Data> {
     let next: LogPosition = from === 'start' ? start : resumeAt(log, from, end, warn)
     const to = follow ? undefined : end
     const isSavedCursor = from !== 'start'
-    for await (const events of log.read(this.name, { from: next, isSavedCursor, to, signal })) {
-      for (const event of events) {
+    for await (const batch of readRetained(log, this.name, { from: next, isSavedCursor, to, end, signal })) {
+      next = later(next, batch.start)
+      for (const event of batch.events) {
         next = after(next, event)
         const { id, key, timeMs } = event
         const cursor = positionToText(next)

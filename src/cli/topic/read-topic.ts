@@ -1,7 +1,7 @@
-import { isInExternalLog, rangeToRead } from '../../blocks/topic/inspect.ts'
+import { isInExternalLog, rangeToRead, readRetained } from '../../blocks/topic/inspect.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, positionToText } from '../../ports/event-log/position.ts'
+import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import { printable } from '../../terminal/style.ts'
 import { jsonLine, showValue } from '../../terminal/value.ts'
 import { type CommandContext, say, writeData } from '../command-context.ts'
@@ -33,8 +33,9 @@ export async function readTopic(
     let next = start
     let count = 0
     const range = { from: next, isSavedCursor: options.from !== 'start', to: follow ? undefined : end }
-    for await (const events of log.read(topic, { ...range, signal })) {
-      for (const event of events) {
+    for await (const batch of readRetained(log, topic, { ...range, end, signal })) {
+      next = later(next, batch.start)
+      for (const event of batch.events) {
         next = after(next, event)
         await writeData(context, lineOf(event, positionToText(next), options))
         if (++count >= limit) return
