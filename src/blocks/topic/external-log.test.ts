@@ -265,3 +265,13 @@ test('a remote consumer receives the events of an event store, and a reader of t
     await all(dure.topic('carts').read({ follow: false }))
     expect(logger.events()).toEqual(['topic-split'])
   }))
+
+test('a subscription fails if an external log has deleted events that its group needs', () =>
+  inVirtualTime(async ({ start }) => {
+    const events = new ExternalLog()
+    const topic = start({ events, logger: recordingLogger() }).dure.topic('numbers')
+    await (await topic.subscribe('sum', () => {})).close()
+    await topic.publish(1)
+    await events.trim('numbers', (await events.extent('numbers')).end)
+    await expect((await topic.subscribe('sum', () => {})).ended).rejects.toMatchObject({ code: 'compacted' })
+  }))

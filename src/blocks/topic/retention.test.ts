@@ -6,6 +6,8 @@ import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { keepKey } from './abandoned-topics.ts'
+import { createGroup } from './group/storage/create-group.ts'
+import { GroupRows } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { trimTopic } from './trim.ts'
 
@@ -99,4 +101,29 @@ test.for([undefined, 100 * HOUR])(
       await processes.sleep(5 * HOUR)
       expect(await events()).toEqual(['a', 'b'])
     }),
+)
+
+test.for([
+  ['1', ['b', 'c']],
+  ['2', ['c']],
+] as const)(
+  'a group that is created during a trim up to %s gets the other events',
+  async ([upTo, expected]) => {
+    const logger = recordingLogger()
+    await using dure = await testDure({ logger })
+    const topic = dure.topic('t')
+    for (const data of ['a', 'b']) await topic.publish(data)
+    const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
+    await trimTopic(context, 't', { upTo }, async (end) => {
+      await createGroup(dure.store, new GroupRows('t', 'new'), [0])
+      return end
+    })
+    const seen: unknown[] = []
+    await topic.subscribe('new', ({ data }) => void seen.push(data))
+    await topic.publish('c')
+    await dure.advance(MINUTE)
+    expect(seen).toEqual(expected)
+    expect(logger.events()).toEqual(['group-overtaken'])
+    expect(await topic.trim({ olderThanMs: 0 })).toBe(expected.length)
+  },
 )

@@ -116,6 +116,7 @@ export class GroupMember<Data> implements Closable {
     this.#committer = new OffsetCommitter(context, rows, this.#slots, health, this.#sessions.bookkeeping)
     this.#reader = new GroupReader(context, {
       topic,
+      where: rows.where,
       health,
       compacted,
       slots: this.#slots,

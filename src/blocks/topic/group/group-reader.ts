@@ -1,8 +1,10 @@
 import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, earlier } from '../../../ports/event-log/position.ts'
+import { after, countBetween, earlier, positionToText } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { logOf } from '../../core/monitor.ts'
+import { StoredEventLog } from '../stored-log/stored-event-log.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { BacklogScan } from './backlog-scan.ts'
 import type { EventBuffer } from './event-buffer.ts'
@@ -14,6 +16,8 @@ const READ = 'read events'
 
 interface ReaderDependencies {
   readonly topic: string
+  /** Names the group in log messages. */
+  readonly where: string
   readonly slots: ReadonlyMap<number, Slot>
   readonly buffer: EventBuffer
   readonly health: GroupHealth
@@ -118,10 +122,32 @@ export class GroupReader {
         // The slots are acquired again, with their stored offsets.
         if (error instanceof LogRolledBack && !signal.aborted)
           for (const slot of [...slots.values()]) slot.lose()
-        else this.#rethrowUnlessCompacted(error, signal)
+        else if (!(await this.#skipTrimmed(error, signal))) this.#rethrowUnlessCompacted(error, signal)
       }
     })
     health.release(READ)
+  }
+
+  /**
+   * Continues at the oldest retained event of a stored log, and returns whether that resolves `error`. A trim keeps the
+   * events of every group that exists when it begins, so it can only overtake a group that is created while it runs. An
+   * external log also deletes events by itself, which is a loss.
+   */
+  async #skipTrimmed(error: unknown, signal: AbortSignal): Promise<boolean> {
+    const { log } = this.#context
+    const { topic, where, slots, advanced } = this.#dependencies
+    if (!hasCode(error, 'compacted') || !(log instanceof StoredEventLog)) return false
+    const { start } = await log.extent(topic, { signal })
+    const behind = [...slots.values()].filter(({ next }) => countBetween(next, start) > 0)
+    if (signal.aborted || behind.length === 0) return false
+    logOf(this.#context).warnOnce(
+      { event: 'group-overtaken', where },
+      `${where}: continues at position ${positionToText(start)}, because a trim has removed the earlier events`,
+      `trim of ${where}`,
+    )
+    for (const slot of behind) slot.advanceTo(start)
+    advanced()
+    return true
   }
 
   /**
