@@ -59,7 +59,10 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
 
     async function expectSame(text: string, options: MergeOptions = {}): Promise<void> {
       const shown = (rows: Rows) => {
-        const lines = rows.map((row) => inspect(Object.values(row)))
+        const lines = rows
+          .map((row) => inspect(Object.values(row)))
+          // These intervals are equal, and the query plan decides which of them represents their group.
+          .map((line) => (options.combine ? line.replaceAll('{ hours: 24 }', '{ days: 1 }') : line))
         return options.orderBy === undefined ? lines.sort() : lines
       }
       expect(shown(await shop.search(text, options)), text).toEqual(shown(await whole.query(text)))
@@ -116,6 +119,13 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       ['some_orders p join orders o on o.n = p.n', 'o is not joined'],
     ])('refuses to count %s', async (from, reason) => {
       await expect(shop.search(`select count(p.id) as total from ${from}`, SUM)).rejects.toThrow(reason)
+    })
+
+    test.runIf(isPostgres)('the comparison detects a mutant that groups intervals by spelling', async () => {
+      const text = 'select distinct span from orders'
+      const split = await whole.query('select distinct on (span::text) span from orders')
+      using _mutant = vi.spyOn(shop, 'search').mockResolvedValue(split)
+      await expect(expectSame(text, { combine: {} })).rejects.toThrow('to deeply equal')
     })
 
     test.runIf(isPostgres)('merges groups of any type that another column distinguishes', () =>
