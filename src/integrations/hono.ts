@@ -142,8 +142,14 @@ export function sessions(dure: Dure): MiddlewareHandler {
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
   const respond = participantEndpoint(dure, holder)
   return async (c) => {
-    const readBody = async (): Promise<unknown> =>
-      c.req.header('content-length') === '0' || (await c.req.text()) === '' ? null : c.req.json()
+    const readBody = async (): Promise<unknown> => {
+      const { req } = c
+      if (req.header('content-length') === '0') return null
+      // Hono 4.0 can read a body again only with the method that read it first.
+      if ('json' in req.bodyCache) return req.json()
+      const body = await (req.raw.bodyUsed ? req : req.raw.clone()).text()
+      return body === '' ? null : JSON.parse(body)
+    }
     const { status, text } = await respond((name) => c.req.header(name), readBody)
     return new Response(text, { status })
   }
