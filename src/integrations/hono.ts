@@ -67,10 +67,21 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
   }
 }
 
+/**
+ * Returns a copy of the body, from Hono's cache if a middleware has consumed the stream. Hono 4.0 itself can read a
+ * body again only with the method that read it first.
+ */
+async function readableBody(req: Context['req']): Promise<Pick<Response, 'arrayBuffer' | 'text'>> {
+  if (!req.raw.bodyUsed) return req.raw.clone()
+  const { arrayBuffer, blob, text, formData, json } = req.bodyCache
+  const cached = await (arrayBuffer ?? blob ?? text ?? formData)
+  if (cached !== undefined) return new Response(cached)
+  return json === undefined ? req : Response.json(await json)
+}
+
 async function requestBody({ req }: Context): Promise<IncomingBody> {
-  const isConsumed = req.raw.bodyUsed
-  if (isConsumed && Object.keys(req.bodyCache).length === 0) return { digest: undefined, print: 'none' }
-  const bytes = new Uint8Array(await (isConsumed ? req : req.raw.clone()).arrayBuffer())
+  if (req.raw.bodyUsed && Object.keys(req.bodyCache).length === 0) return { digest: undefined, print: 'none' }
+  const bytes = new Uint8Array(await (await readableBody(req)).arrayBuffer())
   return { digest: rawDigest(bytes, req.header('content-type')), print: bytesPrint(bytes) }
 }
 
@@ -145,9 +156,7 @@ export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): H
     const readBody = async (): Promise<unknown> => {
       const { req } = c
       if (req.header('content-length') === '0') return null
-      // Hono 4.0 can read a body again only with the method that read it first.
-      if ('json' in req.bodyCache) return req.json()
-      const body = await (req.raw.bodyUsed ? req : req.raw.clone()).text()
+      const body = await (await readableBody(req)).text()
       return body === '' ? null : JSON.parse(body)
     }
     const { status, text } = await respond((name) => c.req.header(name), readBody)
@@ -204,8 +213,7 @@ export function adminApp(dure: Dure, options: AdminOptions<Context>): Middleware
       signal: raw.signal,
       wasBodyRead: () => raw.bodyUsed,
       async *body() {
-        // If a middleware has already consumed the body's stream, read the body from Hono's cache.
-        if (raw.bodyUsed) yield new Uint8Array(await c.req.arrayBuffer())
+        if (raw.bodyUsed) yield new Uint8Array(await (await readableBody(c.req)).arrayBuffer())
         else if (raw.body !== null) yield* raw.body
       },
     })

@@ -30,6 +30,12 @@ const admin: AdminOptions<Context> = {
 
 const app = new Hono()
 app.use('*', sessions(dure))
+// Like a logger, this reads some bodies before Dure does.
+app.post('*', async (c, next) => {
+  if (c.req.path.startsWith('/tenants/')) await c.req.text()
+  else if (c.req.header('x-user') === 'bob') await c.req.json()
+  await next()
+})
 app.post('/charges', idempotent(dure, perCaller), async (c) => {
   const { amount } = await c.req.json<{ amount: number }>()
   return c.json(charge(amount), 201)
