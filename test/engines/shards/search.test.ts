@@ -142,6 +142,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         await expect(shop.search(by(term), SUM), term).rejects.toThrow('look equal')
       for (const term of ["nullif(note, 'null')", "coalesce(note, 'null')", 'wall'])
         await expectSame(by(term), SUM)
+      await expectSame(`${by("nullif(note, 'null')")} -- by note`, SUM)
     })
 
     test.runIf(isPostgres).for([

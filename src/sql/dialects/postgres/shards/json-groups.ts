@@ -3,6 +3,7 @@ import { groupsOf } from '../../../shards/merge-rows.ts'
 import { refuseMerge } from '../../../shards/refuse-merge.ts'
 import type { MergeOptions } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
+import { tokensOf } from '../replicas/read-only-statement.ts'
 import { postgresValues } from './order-values.ts'
 
 const JSON_TYPES: Readonly<Record<number, string>> = { 3802: 'jsonb', 3807: 'jsonb[]' }
@@ -40,7 +41,9 @@ export async function checkJsonGroups(
       .filter(([, row]) => isAmbiguous(row[name] ?? null))
     if (new Map(groups).size === groups.length) continue
     const found = results.map(async ({ shard, text, values }) => {
-      const sql = `select distinct c${index}::text as exact from (${text.replace(/;\s*$/, '')}
+      // A subquery cannot end in a semicolon.
+      const last = [...tokensOf(text)].findLast(({ word }) => word !== ';')
+      const sql = `select distinct c${index}::text as exact from (${text.slice(0, last?.end)}
         ) t (${fields.map((_, i) => `c${i}`)})`
       return (await poolOf(shard).query(sql, [...values])).rows.map(({ exact }) => exact)
     })
