@@ -42,7 +42,7 @@ interface Target {
 export class BacklogScan {
   readonly #buffer: EventBuffer
   readonly #targets = new Map<string, Target>()
-  readonly #from: LogPosition
+  readonly from: LogPosition
   readonly #to: LogPosition
 
   /** `buffer.starving` must not be empty: at least one key must be about to run out of buffered events. */
@@ -59,7 +59,7 @@ export class BacklogScan {
       from = earlier(from, backlog.from)
       to = later(to, backlog.to)
     }
-    this.#from = from
+    this.from = from
     this.#to = to
   }
 
@@ -68,11 +68,15 @@ export class BacklogScan {
    * stops reading new events. Otherwise the backlog of a busy key would keep growing and never be cleared.
    */
   get isShort(): boolean {
-    return countBetween(this.#from, this.#to) <= NEAR_EVENTS
+    return countBetween(this.from, this.#to) <= NEAR_EVENTS
   }
 
   async run(log: EventLog, topic: string, signal: AbortSignal): Promise<void> {
-    const position = await this.#read(log, topic, signal)
+    this.endAt(await this.#read(log, topic, signal))
+  }
+
+  /** Records that the scan's keys have no more events to reload before `position`. */
+  endAt(position: LogPosition): void {
     for (const target of this.#targets.values()) this.#end(target, position)
   }
 
@@ -81,7 +85,7 @@ export class BacklogScan {
    * that the scan reached.
    */
   async #read(log: EventLog, topic: string, signal: AbortSignal): Promise<LogPosition> {
-    let position = this.#from
+    let position = this.from
     let count = 0
     for await (const events of log.read(topic, { from: position, to: this.#to, signal })) {
       for (const event of events) {

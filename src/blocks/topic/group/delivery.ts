@@ -297,7 +297,7 @@ export class Delivery<Data> {
   async #reload(): Promise<MissingEvent | undefined> {
     const entry = this.#entry
     const found = await this.#retryOrLoseSlot('read an event for its retry', () =>
-      rereadEvent(this.#context.log, this.#options.rows.topic, entry, this.#slot.signal),
+      rereadEvent(this.#context, this.#options.rows, entry, this.#slot.signal),
     )
     if (found === undefined || 'error' in found) return found
     entry.event = detached(found)
@@ -305,11 +305,11 @@ export class Delivery<Data> {
     return undefined
   }
 
-  async #missing({ error, isSuperseded }: MissingEvent): Promise<undefined> {
+  async #missing({ error, canSkip }: MissingEvent): Promise<undefined> {
     // A replayed event that is no longer in the log becomes a dead letter again, so that an operator can replay it with
     // other data or discard it.
     if (this.#isReplayed) return this.#deadLetter(error)
-    if (isSuperseded) {
+    if (canSkip) {
       this.#logFailure(error, 'and the event is skipped')
       return this.#finish()
     }

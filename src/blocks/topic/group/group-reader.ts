@@ -1,14 +1,13 @@
 import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, countBetween, earlier, positionToText } from '../../../ports/event-log/position.ts'
+import { after, earlier } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { hasCode } from '../../core/classify-error.ts'
-import { logOf } from '../../core/monitor.ts'
-import { StoredEventLog } from '../stored-log/stored-event-log.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { BacklogScan } from './backlog-scan.ts'
 import type { EventBuffer } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
+import { skipTrimmed } from './skip-trimmed.ts'
 import type { Slot } from './slot.ts'
 import { slotOf } from './storage/group-rows.ts'
 
@@ -91,6 +90,10 @@ export class GroupReader {
     this.#resume = undefined
   }
 
+  get #next(): LogPosition {
+    return [...this.#dependencies.slots.values()].map(({ next }) => next).reduce(earlier)
+  }
+
   get #mustWait(): boolean {
     const { buffer, readyKeys, readyKeysMax } = this.#dependencies
     return buffer.isFull || this.#isInShortScan || readyKeys() >= readyKeysMax
@@ -113,7 +116,7 @@ export class GroupReader {
     const task = health.acquire(READ)
     let hasFailed = false
     await task.loop(signal, async () => {
-      const from = [...slots.values()].map(({ next }) => next).reduce(earlier)
+      const from = this.#next
       try {
         if (hasFailed) await this.#probe(from, task, signal)
         await this.#readFrom(from, task, signal)
@@ -128,24 +131,13 @@ export class GroupReader {
     health.release(READ)
   }
 
-  /**
-   * Continues at the oldest retained event of a stored log, and returns whether that resolves `error`. A trim keeps the
-   * events of every group that exists when it begins, so it can only overtake a group that is created while it runs. An
-   * external log also deletes events by itself, which is a loss.
-   */
+  /** Moves the slots past events that a trim has removed, and returns whether that resolves `error`. */
   async #skipTrimmed(error: unknown, signal: AbortSignal): Promise<boolean> {
-    const { log } = this.#context
-    const { topic, where, slots, advanced } = this.#dependencies
-    if (!hasCode(error, 'compacted') || !(log instanceof StoredEventLog)) return false
-    const { start } = await log.extent(topic, { signal })
-    const behind = [...slots.values()].filter(({ next }) => countBetween(next, start) > 0)
-    if (signal.aborted || behind.length === 0) return false
-    logOf(this.#context).warnOnce(
-      { event: 'group-overtaken', where },
-      `${where}: continues at position ${positionToText(start)}, because a trim has removed the earlier events`,
-      `trim of ${where}`,
-    )
-    for (const slot of behind) slot.advanceTo(start)
+    const { slots, advanced } = this.#dependencies
+    if (signal.aborted || slots.size === 0) return false
+    const start = await skipTrimmed(this.#context, this.#dependencies, { error, from: this.#next, signal })
+    if (start === undefined || signal.aborted) return false
+    for (const slot of slots.values()) slot.advanceTo(start)
     advanced()
     return true
   }
@@ -212,7 +204,12 @@ export class GroupReader {
       await scan.run(this.#context.log, topic, signal)
       advanced()
     } catch (error) {
-      this.#rethrowUnlessCompacted(error, signal)
+      const start = await skipTrimmed(this.#context, this.#dependencies, { error, from: scan.from, signal })
+      if (start === undefined) this.#rethrowUnlessCompacted(error, signal)
+      else {
+        scan.endAt(start)
+        advanced()
+      }
     } finally {
       this.#isInShortScan = false
       this.wake()
