@@ -11,8 +11,10 @@ import type { PublishedEvent } from './event.ts'
 import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
-import { readRetained } from './inspect.ts'
+import { readRetained } from './read-retained.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
+
+export { rangeToRead, readRetained } from './read-retained.ts'
 
 /** A page of events ends once this many bytes have been read. */
 const PAGE_BYTES = 2_000_000

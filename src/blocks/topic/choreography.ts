@@ -9,7 +9,7 @@ import { jsonCodec } from '../keyspace/value-codec.ts'
 import { GroupRows, offsetId, partsOf } from './group/storage/group-rows.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { StoredProgress } from './group/storage/stored-progress.ts'
-import { readRetained } from './inspect.ts'
+import { readRetained } from './read-retained.ts'
 
 /** The state of an event in one consumer group. An event is still `waiting` while its handler runs. */
 export interface Handling {

@@ -1,17 +1,10 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type {
-  EventLog,
-  LogEvent,
-  LogExtent,
-  LogPosition,
-  ReadLogOptions,
-} from '../../ports/event-log/event-log.ts'
-import { countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
+import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
+import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
-import { resumeAt } from './cursor.ts'
 import { hasStreams } from './event-store-topic.ts'
 import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
@@ -249,44 +242,5 @@ async function groupState(
     events,
     oldestAtMs:
       pendingAtMs.length === 0 ? undefined : pendingAtMs.reduce((left, right) => Math.min(left, right)),
-  }
-}
-
-/** Returns the range that a read covers. `from` is `start`, `now` or a cursor. */
-export async function rangeToRead(
-  log: EventLog,
-  topic: string,
-  from: string,
-  warn: (message: string) => void,
-): Promise<LogExtent> {
-  const { start, end } = await log.extent(topic)
-  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, from, end, warn), end }
-}
-
-/**
- * Like `log.read`, but a read without a saved cursor starts later if a trim overtakes it before its first event. It
- * skips only events before `end`, the end of the log when `from` was chosen. Each batch comes with the position at which
- * the read started, which a cursor must include for the other partitions.
- */
-export async function* readRetained(
-  log: EventLog,
-  topic: string,
-  { end, ...options }: ReadLogOptions & { readonly end: LogPosition },
-): AsyncIterable<{ readonly start: LogPosition; readonly events: readonly LogEvent[] }> {
-  let start = options.from
-  let maySkip = !options.isSavedCursor
-  for (;;) {
-    try {
-      for await (const events of log.read(topic, { ...options, from: start })) {
-        maySkip = false
-        yield { start, events }
-      }
-      return
-    } catch (error) {
-      if (!maySkip || !hasCode(error, 'compacted')) throw error
-      const retained = earlier((await log.extent(topic)).start, end)
-      if (countBetween(start, retained) === 0) throw error
-      start = later(start, retained)
-    }
   }
 }

@@ -37,7 +37,7 @@ import { createGroup } from './group/storage/create-group.ts'
 import { type DeadEvent, deadLetters, type EventCodec } from './group/storage/dead-letters.ts'
 import { forgetGroup } from './group/storage/forget-group.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
-import { type GroupState, inspectTopic, readRetained } from './inspect.ts'
+import { type GroupState, inspectTopic } from './inspect.ts'
 import {
   foreignPublishOptions,
   foreignReadOptions,
@@ -48,6 +48,7 @@ import { outboxDeadLetters } from './outbox-dead-letters.ts'
 import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
+import { readRetained } from './read-retained.ts'
 import { removeTopic } from './remove-topic.ts'
 import { Retention } from './retention.ts'
 import { warnOfRetentionConflict } from './retention-conflict.ts'

@@ -1,4 +1,5 @@
-import { isInExternalLog, rangeToRead, readRetained } from '../../blocks/topic/inspect.ts'
+import { rangeToRead, readRetained } from '../../blocks/topic/admin.ts'
+import { isInExternalLog } from '../../blocks/topic/inspect.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, later, positionToText } from '../../ports/event-log/position.ts'
