@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { idempotent } from '../../integrations/hono.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { CallContext, currentCall } from './call-context.ts'
 import { dataContent, keysOfRequest } from './derived-keys.ts'
 import { Breaker } from './policy/breaker.ts'
@@ -78,6 +79,24 @@ test('a POST with a derived key is not resent after a lost response', () =>
       expect(sent).toMatchObject([{ key: expect.any(String) }])
     },
   ))
+
+test.for([
+  ['PUT', 'ECONNRESET', 503, ['retry-refused']],
+  ['PUT', 'ECONNRESET', 429, ['retry-refused']],
+  ['PUT', 'ECONNRESET', 200, []],
+  ['PUT', 'ECONNREFUSED', 429, []],
+  ['GET', 'ECONNRESET', 503, []],
+] as const)('a %s that gets %s and then %i logs %j', ([method, code, status, events]) =>
+  withService(
+    2,
+    (_, count) => (count === 1 ? code : new Response(null, { status })),
+    async ({ start }) => {
+      const logger = recordingLogger()
+      expect(await start({ logger }).dure.service('s').fetch('/', { method })).toMatchObject({ status })
+      expect(logger.events()).toEqual(events)
+    },
+  ),
+)
 
 test('a POST that is never resent leaves retries to the service', () =>
   withService(

@@ -146,6 +146,7 @@ export class ServiceClient {
         throw new DureError('timeout', message, { outcome: 'unknown', retryable: true })
       }
       if ('error' in result) lastError = result.error
+      const followsUnknown = isUnknown
       isUnknown ||= mayHaveHadEffect(result)
       const isUnsent = 'error' in result && !mayHaveHadEffect(result)
       const canFailOver = 'error' in result && isNewInstance && this.#hasUntried(call)
@@ -155,12 +156,23 @@ export class ServiceClient {
       const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
       const isLast = result.isFinal || isLeftToCaller || attempt++ >= ATTEMPTS || context.leftMs <= delayMs
       if (isLast || !this.#budget.take(runtime.clock.monotonicMs())) {
-        if ('response' in result) return result.response
-        throw isUnknown ? withUnknownOutcome(result.error) : result.error
+        if ('error' in result) throw isUnknown ? withUnknownOutcome(result.error) : result.error
+        if (followsUnknown) this.#warnIfRefused(request, result.response)
+        return result.response
       }
       if ('response' in result) discard(result.response)
       await backOff(delayMs)
     }
+  }
+
+  /** A 429 or 503 means that nothing was done, but says nothing about an earlier attempt whose outcome is unknown. */
+  #warnIfRefused({ method }: OutgoingRequest, { status }: Response): void {
+    if (READ_METHODS.has(method) || (status !== 429 && status !== 503)) return
+    const where = `service ${this.#service}`
+    logOf(this.#context).warn(
+      { event: 'retry-refused', where },
+      `${where}: the retry of a ${method} got ${status}, but an earlier attempt may have taken effect: repeat the call, with the same idempotencyKey if it has one`,
+    )
   }
 
   #hasUntried({ tried }: Call): boolean {
