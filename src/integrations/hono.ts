@@ -16,6 +16,7 @@ import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { DureError } from '../foundation/errors.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
 import { componentsOf } from './components-of.ts'
+import { bodyCopy, readableBody } from './hono-body.ts'
 import { routePattern } from './hono-route-pattern.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
@@ -67,21 +68,10 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
   }
 }
 
-/**
- * Returns a copy of the body, from Hono's cache if a middleware has consumed the stream. Hono 4.0 itself can read a
- * body again only with the method that read it first.
- */
-async function readableBody(req: Context['req']): Promise<Pick<Response, 'arrayBuffer' | 'text'>> {
-  if (!req.raw.bodyUsed) return req.raw.clone()
-  const { arrayBuffer, blob, text, formData, json } = req.bodyCache
-  const cached = await (arrayBuffer ?? blob ?? text ?? formData)
-  if (cached !== undefined) return new Response(cached)
-  return json === undefined ? req : Response.json(await json)
-}
-
 async function requestBody({ req }: Context): Promise<IncomingBody> {
-  if (req.raw.bodyUsed && Object.keys(req.bodyCache).length === 0) return { digest: undefined, print: 'none' }
-  const bytes = new Uint8Array(await (await readableBody(req)).arrayBuffer())
+  const body = await bodyCopy(req)
+  if (body === undefined) return { digest: undefined, print: 'none' }
+  const bytes = new Uint8Array(await body.arrayBuffer())
   return { digest: rawDigest(bytes, req.header('content-type')), print: bytesPrint(bytes) }
 }
 
