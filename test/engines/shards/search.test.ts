@@ -177,6 +177,12 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       expect(await db.search(renamed, SUM)).toMatchObject([{ total: '20' }])
     })
 
+    // With `multipleStatements`, MariaDB runs such a comment as a second statement.
+    test.runIf(isPostgres).for(['; -- note', '; /* note */', ';;'])(
+      'accepts a query that ends in %s',
+      (ending) => expectSame(`select count(*) as total from orders${ending}`, SUM),
+    )
+
     test('refuses groups that shards may spell differently', async () => {
       const by = (term: string) => `select ${term} as k, count(*) as total from orders group by 1`
       for (const term of isPostgres ? ['mail', 'span', 'word collate caseless'] : ['word'])

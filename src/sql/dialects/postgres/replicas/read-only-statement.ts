@@ -66,7 +66,27 @@ export function* wordsOf(text: string): Iterable<string> {
 }
 
 /** Like `wordsOf`, with the end offset of each token. */
-export function* tokensOf(text: string): Iterable<{ readonly word: string; readonly end: number }> {
+export const tokensOf = (text: string): Iterable<SqlToken> => withoutTrailingSemicolons(tokenize(text))
+
+interface SqlToken {
+  readonly word: string
+  /** The offset after the token. */
+  readonly end: number
+}
+
+/** Omits semicolons that no other token follows, because they do not start another statement. */
+function* withoutTrailingSemicolons(tokens: Iterable<SqlToken>): Iterable<SqlToken> {
+  const semicolons: SqlToken[] = []
+  for (const token of tokens) {
+    if (token.word === ';') semicolons.push(token)
+    else {
+      if (semicolons.length > 0) yield* semicolons.splice(0)
+      yield token
+    }
+  }
+}
+
+function* tokenize(text: string): Iterable<SqlToken> {
   for (let at = 0; at < text.length; ) {
     if (text.startsWith('/*', at)) {
       at = endOfComment(text, at)
@@ -79,8 +99,6 @@ export function* tokensOf(text: string): Iterable<{ readonly word: string; reado
     at = TOKEN.lastIndex
     const [, blank, name, word, , sign] = found
     if (blank !== undefined) continue
-    // A trailing semicolon does not start another statement.
-    if (sign === ';' && text.slice(at).trim() === '') return
     yield { word: name ?? word?.toLowerCase() ?? sign ?? `'${found[0]}`, end: at }
   }
 }

@@ -42,7 +42,7 @@ export async function checkJsonGroups(
     if (new Map(groups).size === groups.length) continue
     const found = results.map(async ({ shard, text, values }) => {
       // A subquery cannot end in a semicolon.
-      const last = [...tokensOf(text)].findLast(({ word }) => word !== ';')
+      const last = [...tokensOf(text)].at(-1)
       const sql = `select distinct c${index}::text as exact from (${text.slice(0, last?.end)}
         ) t (${fields.map((_, i) => `c${i}`)})`
       return (await poolOf(shard).query(sql, [...values])).rows.map(({ exact }) => exact)
