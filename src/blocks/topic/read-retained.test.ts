@@ -3,6 +3,8 @@ import { internal } from '../../foundation/internal.ts'
 import { testDure } from '../../proof/application/test-dure.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { readEventPage } from './admin.ts'
+import { createGroup } from './group/storage/create-group.ts'
+import { GroupRows } from './group/storage/group-rows.ts'
 
 /** A topic with three events. Just before its next read, a fourth is published and the first `count` are trimmed. */
 async function overtaken(count: number) {
@@ -15,7 +17,7 @@ async function overtaken(count: number) {
     await log.trim(name, [count])
     yield* log.read(name, options)
   })
-  return { topic, log, read, [Symbol.asyncDispose]: () => dure.close() }
+  return { dure, topic, log, read, [Symbol.asyncDispose]: () => dure.close() }
 }
 
 test.for([
@@ -47,4 +49,10 @@ test('a read does not skip events once it has returned one', async () => {
     yield* trimAndRead(name, { ...options, from: [1] })
   })
   await expect(collect(app.topic.read({ follow: false }))).rejects.toMatchObject({ code: 'compacted' })
+})
+
+test('the lag of a group counts the events that a trim has left', async () => {
+  await using app = await overtaken(2)
+  await createGroup(app.dure.store, new GroupRows('t', 'new'), [0])
+  expect(await app.topic.groups()).toMatchObject([{ events: 2 }])
 })

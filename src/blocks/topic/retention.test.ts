@@ -131,12 +131,12 @@ test.for([
 test.for([1, 1_000])('a group continues if such a trim removes its %i unfinished events', async (count) => {
   const logger = recordingLogger()
   await using dure = await testDure({ logger })
-  const topic = dure.topic('t')
-  for (let i = 0; i < count; i++) await topic.publish('old', { key: 'k' })
+  const topic = dure.topic('t', { key: () => 'k' })
+  for (let i = 0; i < count; i++) await topic.publish('old')
   const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
   await trimTopic(context, 't', { upTo: `${count}` }, async (end) => {
     const first = await topic.subscribe('new', () => Promise.reject(new Error('down')))
-    await topic.publish('kept', { key: 'k' })
+    await topic.publish('kept')
     await dure.advance(500)
     await first.close()
     return end
@@ -152,20 +152,20 @@ test.for([1, 1_000])('a group continues if such a trim removes its %i unfinished
 test('a group skips a retry whose payload such a trim has removed', async () => {
   const logger = recordingLogger()
   await using dure = await testDure({ logger })
-  const topic = dure.topic('t')
+  const topic = dure.topic<{ key: string; text: string }>('t', { key: ({ key }) => key })
   // Together these exceed the memory for retries, so some must be read again.
-  for (let i = 0; i < 50; i++) await topic.publish('x'.repeat(200_000), { key: `${i}` })
+  for (let i = 0; i < 50; i++) await topic.publish({ key: `${i}`, text: 'x'.repeat(200_000) })
   const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
   let kept = 0
   await trimTopic(context, 't', { upTo: '50' }, async (end) => {
     await topic.subscribe('new', ({ data, attempt }) => {
-      if (data === 'kept') kept++
+      if (data.text === 'kept') kept++
       else if (attempt === 1) throw new Error('down')
     })
     await dure.advance(10)
     return end
   })
-  for (let i = 0; i < 50; i++) await topic.publish('kept', { key: `${i}` })
+  for (let i = 0; i < 50; i++) await topic.publish({ key: `${i}`, text: 'kept' })
   await dure.advance(MINUTE)
   expect(kept).toBe(50)
   expect(logger.events()).toContain('group-overtaken')

@@ -1,6 +1,7 @@
 import type { EventLog, LogExtent } from '../../../../ports/event-log/event-log.ts'
 import { countBetween, earlier, isBefore, later } from '../../../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../../../ports/key-value/key-value-store.ts'
+import { hasCode } from '../../../core/classify-error.ts'
 import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
@@ -24,6 +25,8 @@ export interface Lag {
   readonly oldestAtMs: number | undefined
 }
 
+type LagOptions = ReadOptions & { readonly eventsMax?: number }
+
 /**
  * Computes a group's lag by comparing its stored progress with the start and end offsets of the log, which the caller
  * has read just before.
@@ -32,8 +35,26 @@ export async function lagOf(
   store: KeyValueStore,
   log: EventLog,
   rows: GroupRows,
+  extent: LogExtent,
+  readOptions: LagOptions = {},
+): Promise<Lag> {
+  try {
+    return await lagWithin(store, log, rows, extent, readOptions)
+  } catch (error) {
+    if (!hasCode(error, 'compacted')) throw error
+    // A trim has removed events since the extent was read.
+    const retained = await log.extent(rows.topic)
+    if (countBetween(extent.start, retained.start) === 0) throw error
+    return lagOf(store, log, rows, retained, readOptions)
+  }
+}
+
+async function lagWithin(
+  store: KeyValueStore,
+  log: EventLog,
+  rows: GroupRows,
   { start, end }: LogExtent,
-  readOptions: ReadOptions & { readonly eventsMax?: number } = {},
+  readOptions: LagOptions,
 ): Promise<Lag> {
   const { eventsMax = EVENTS_MAX, ...options } = readOptions
   const progress = await StoredProgress.read(store, rows, { ...options, limit: ROWS_MAX })
