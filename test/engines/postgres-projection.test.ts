@@ -5,6 +5,7 @@ import { storeIdKey } from '../../src/blocks/core/rows/projection-checkpoints.ts
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
 import { SqlTarget } from '../../src/blocks/projection/sql-target.ts'
 import { postgres } from '../../src/entries/databases.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
@@ -69,6 +70,20 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     await from.publish('insert into qualified.sale values (7)')
     expect(await refusal(2, create)).toContain('wrote to qualified.sale')
     expect(await query('select id from qualified.sale')).toEqual([{ id: 1 }])
+  })
+
+  test("a build that a trim overtakes starts again, but keeps the application's objects", async () => {
+    const { dure, from, sell, deploy, refusal, query } = setUp('overtaken')
+    for (let i = 0; i < 50; i++) await sell()
+    await from.publish('select 1 / 0')
+    await refusal(1)
+    await query('create view preview as select * from overtaken_v1.sale')
+    await dure[internal].log.trim('statements', [51])
+    expect(await refusal(1)).toContain('view public.preview')
+    expect(await query('select id from preview')).toHaveLength(50)
+    await query('drop view preview')
+    await deploy(1)
+    expect(await query('select id from overtaken.sale')).toEqual([{ id: 51 }])
   })
 
   test('a first version may write to an existing schema of its name', async () => {

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { testDure } from '../../entries/testing.ts'
+import { internal } from '../../foundation/internal.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { ProjectionOptions } from './projection.ts'
 
@@ -73,6 +74,38 @@ test('on a trimmed log, the first build warns and a rebuild needs consent', asyn
   expect(await total()).toBe(3)
   await deploy(2, { allowTrimmed: true })
   expect(await total()).toBe(1)
+})
+
+/** Applies the first batch of 50 events, and then fails. */
+function firstBatchOnly() {
+  let calls = 0
+  return { before: () => ++calls > 50 && Promise.reject(new Error('down')) }
+}
+
+test('a build that a trim overtakes starts again without its rows, and a rebuild only with consent', async () => {
+  const { dure, logger, pay, deploy, total } = await setUp()
+  await pay(200)
+  await deploy(1, firstBatchOnly())
+  expect((await dure.keyspace('totals-v1').get('all')).value).toBe(50)
+  await dure[internal].log.trim('payments', [70])
+  await deploy(1)
+  expect(await total()).toBe(130)
+  expect(logger.events()).toContain('projection-incomplete')
+  await deploy(2, firstBatchOnly())
+  await dure[internal].log.trim('payments', [190])
+  expect((await deploy(2)).error).toContain('allowTrimmed')
+  await deploy(2, { allowTrimmed: true })
+  expect(await total()).toBe(10)
+})
+
+test('a live version keeps its rows if it has lost events', async () => {
+  const { dure, pay, deploy, total } = await setUp()
+  await pay(5)
+  await deploy(1)
+  await pay(2)
+  await dure[internal].log.trim('payments', [6])
+  expect((await deploy(1, { allowTrimmed: true })).error).toContain('no longer retains')
+  expect(await total()).toBe(5)
 })
 
 test('a rebuild needs no consent if the live version lacks the same events', async () => {

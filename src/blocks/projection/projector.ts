@@ -118,11 +118,7 @@ export class Projector<Data, Access> {
           continue
         }
         const isRebuild = live !== undefined && live < version
-        const position = await this.#catchUp(
-          await this.#start(isRebuild ? live : undefined, leadership),
-          isRebuild,
-          leadership,
-        )
+        const position = await this.#catchUp(await this.#start(live, leadership), isRebuild, leadership)
         if (leadership.signal.aborted) return
         this.#isPromoting = true
         if (live !== version) await target.promote(version)
@@ -220,28 +216,34 @@ export class Projector<Data, Access> {
   }
 
   /** Returns the position to continue from. A new version first stores a checkpoint, which retains its events. */
-  async #start(replaced: number | undefined, leadership: Claim): Promise<LogPosition> {
+  async #start(live: number | undefined, leadership: Claim): Promise<LogPosition> {
     const { name, version, source, target, allowTrimmed } = this.#options
     await target.attach?.(version)
     const checkpoint = await target.checkpoint(version)
     await verifyCheckpoint(source, checkpoint)
     const start = later([0], (await source.log.extent(source.name)).start)
     const { position, origin } = checkpoint
-    // A trim can overtake the first checkpoint. A version that has applied nothing then starts again.
-    if (position && !(origin && isAtLeast(origin, position) && !isAtLeast(position, start))) return position
+    const hasApplied = position !== undefined && !(origin && isAtLeast(origin, position))
+    // A trim that began before the first checkpoint can overtake a version. It starts again, unless its rows are in use.
+    if (position && (isAtLeast(position, start) || (hasApplied && live === version))) return position
     if (countBetween([], start) > 0 && !allowTrimmed) {
       const where = `projection ${name}`
       const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
       const advice = 'set allowTrimmed: true if the retained events are enough'
-      if (replaced !== undefined) {
+      if (live !== undefined && live < version) {
         // The rebuild loses nothing if the version that it replaces has not seen those events either.
-        const { topic, origin = [] } = await target.checkpoint(replaced)
+        const { topic, origin = [] } = await target.checkpoint(live)
         if (topic !== source.name || !isAtLeast(origin, start)) refuseArgument(found, advice)
       }
       logOf(this.#context).warnOnce(
         { event: 'projection-incomplete', where },
         `${where}: ${found}: ${advice}`,
       )
+    }
+    if (hasApplied) {
+      // Continuing after a gap would give wrong rows, such as one whose deletion was skipped.
+      if (!(await target.discard(version, checkpoint))) throw checkpointConflict()
+      return this.#start(live, leadership)
     }
     const next = { topic: source.name, position: start, origin: start }
     const batch = { after: checkpoint, next, leadership, timeoutMs: TIMEOUT.firstMs, handle: async () => {} }

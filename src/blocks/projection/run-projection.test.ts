@@ -12,6 +12,7 @@ const externalTarget = (isElsewhere: boolean): ProjectionTarget<void> => ({
   apply: (_, { handle }) => handle().then(() => true),
   isBuiltElsewhere: async () => isElsewhere,
   async promote() {},
+  discard: async () => true,
   async removeOlder() {},
 })
 

@@ -210,23 +210,34 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       `select version from ${TABLE} where name = $1 and version < $2 order by version desc`,
       [this.#name, live ?? 0],
     )
-    for (const { version } of rows) {
-      await this.#locking(IDLE_MS, async (sql) => {
-        const schema = this.#schemaOf(Number(version), false)
-        const foreign = await this.#foreignObjects(sql, Number(version))
-        if (foreign.length > 0)
-          refuseArgument(
-            `the schema ${schema} is kept, because the application may own ${listOf(foreign)}`,
-            'drop the schema when you no longer need them',
-          )
-        await sql.query(LOCK_TIMEOUT_SQL, [])
-        await sql.query(`drop schema if exists "${schema}" cascade`, [])
-        await sql.query(`delete from ${TABLE} where name in ($1, $1 || '/metadata') and version = $2`, [
-          this.#name,
-          version,
-        ])
-      })
-    }
+    for (const { version } of rows) await this.#locking(IDLE_MS, (sql) => this.#drop(sql, Number(version)))
+  }
+
+  async discard(version: number, { token }: Checkpoint): Promise<boolean> {
+    // A copy without its original would look like a build in another database. `attach` restores it if this fails.
+    await this.#context.store.delete(sqlCheckpointKey(this.#name, version))
+    return this.#locking(IDLE_MS, async (sql) => {
+      const statement = `select 1 from ${TABLE} where name = $1 and version = $2 and position = $3 and not is_live for update`
+      if ((await sql.query(statement, [this.#name, version, token])).rows.length === 0) return false
+      await this.#drop(sql, version)
+      return true
+    })
+  }
+
+  async #drop(sql: SqlTransaction, version: number): Promise<void> {
+    const schema = this.#schemaOf(version, false)
+    const foreign = await this.#foreignObjects(sql, version)
+    if (foreign.length > 0)
+      refuseArgument(
+        `the schema ${schema} is kept, because the application may own ${listOf(foreign)}`,
+        'drop the schema when you no longer need them',
+      )
+    await sql.query(LOCK_TIMEOUT_SQL, [])
+    await sql.query(`drop schema if exists "${schema}" cascade`, [])
+    await sql.query(`delete from ${TABLE} where name in ($1, $1 || '/metadata') and version = $2`, [
+      this.#name,
+      version,
+    ])
   }
 
   /** Stops retaining events for the versions before this one. */

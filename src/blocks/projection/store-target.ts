@@ -1,7 +1,7 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { internal } from '../../foundation/internal.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
-import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
+import type { Comparison } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
@@ -108,15 +108,26 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     if (!committed) await this.promote(version)
   }
 
+  async discard(version: number, { token }: Checkpoint): Promise<boolean> {
+    const { store } = this.#context
+    const key = checkpointKey(this.#name, version)
+    const { value } = await store.get(key)
+    if (value === undefined) return false
+    // Rewrite the checkpoint first, so that a batch that has timed out cannot commit while the rows are deleted.
+    const fenced = await store.commit({
+      comparisons: [{ key, version: token as Version }],
+      operations: [{ kind: 'put', key, value }],
+    })
+    return fenced.committed && this.#remove(version, [{ key, version: fenced.version }])
+  }
+
   async removeOlder(): Promise<void> {
     const { store } = this.#context
     const live = await this.live()
     if (live === undefined) return
     for await (const { key } of store.range(prefixRange(utf8(checkpointPrefix(this.#name))))) {
       const version = versionOf(key)
-      if (version >= live) continue
-      await this.#removeAll(this.keyspace(version)[internal].range({}))
-      await store.delete(key)
+      if (version < live) await this.#remove(version)
     }
   }
 
@@ -144,13 +155,18 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     }
   }
 
-  async #removeAll(range: KeyRange): Promise<void> {
+  /** Deletes a version's rows, and then its checkpoint. Stops and returns false if a comparison fails. */
+  async #remove(version: number, comparisons: readonly Comparison[] = []): Promise<boolean> {
     const { store } = this.#context
+    const range = this.keyspace(version)[internal].range({})
+    const remove = async (keys: readonly Uint8Array[]): Promise<boolean> =>
+      (await store.commit({ comparisons, operations: keys.map((key) => ({ kind: 'delete', key })) }))
+        .committed
     for (;;) {
       const keys: Uint8Array[] = []
       for await (const { key } of store.range(range, { limit: limits.commitOperationsMax })) keys.push(key)
-      if (keys.length === 0) return
-      await store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) })
+      if (keys.length === 0) return remove([checkpointKey(this.#name, version)])
+      if (!(await remove(keys))) return false
     }
   }
 }
