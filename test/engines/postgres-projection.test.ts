@@ -86,6 +86,17 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     expect(await query('select id from overtaken.sale')).toEqual([{ id: 51 }])
   })
 
+  test("an overtaken rebuild keeps the application's column, even if the live version has a namesake", async () => {
+    const { dure, from, into, sell, deploy, refusal, query } = setUp('twin')
+    await deploy(1)
+    for (let i = 0; i < 49; i++) await sell()
+    await from.publish('select 1 / 0')
+    await refusal(2)
+    await query('alter table twin.sale add tag text; alter table twin_v2.sale add tag text')
+    const target = new SqlTarget(dure[internal].context, 'twin', { from, into, create() {} })
+    await expect(target.discard(2, await target.checkpoint(2))).rejects.toThrow('twin_v2.sale.tag')
+  })
+
   test('a first version may write to an existing schema of its name', async () => {
     const { from, refusal, query } = setUp('old')
     await from.publish('insert into old.sale values (7)')

@@ -1,8 +1,9 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { testDure } from '../../entries/testing.ts'
 import { internal } from '../../foundation/internal.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { ProjectionOptions } from './projection.ts'
+import { StoreTarget } from './store-target.ts'
 
 const MINUTE_MS = 60_000
 
@@ -90,7 +91,7 @@ test('a build that a trim overtakes starts again without its rows, and a rebuild
   await dure[internal].log.trim('payments', [70])
   await deploy(1)
   expect(await total()).toBe(130)
-  expect(logger.events()).toContain('projection-incomplete')
+  expect(logger.events()).toEqual(expect.arrayContaining(['projection-incomplete', 'projection-restarted']))
   await deploy(2, firstBatchOnly())
   await dure[internal].log.trim('payments', [190])
   expect((await deploy(2)).error).toContain('allowTrimmed')
@@ -99,12 +100,19 @@ test('a build that a trim overtakes starts again without its rows, and a rebuild
 })
 
 test('a live version keeps its rows if it has lost events', async () => {
-  const { dure, pay, deploy, total } = await setUp()
+  const { dure, pay, deploy, total, totals } = await setUp()
   await pay(5)
   await deploy(1)
   await pay(2)
   await dure[internal].log.trim('payments', [6])
   expect((await deploy(1, { allowTrimmed: true })).error).toContain('no longer retains')
+  // A promotion can commit just after the leader has read the live version.
+  await using _running = await totals(1).run()
+  await dure.advance(MINUTE_MS)
+  using _stale = vi.spyOn(StoreTarget.prototype, 'live').mockResolvedValueOnce(undefined)
+  using discard = vi.spyOn(StoreTarget.prototype, 'discard')
+  await dure.advance(2 * MINUTE_MS)
+  expect(discard).toHaveResolvedWith(false)
   expect(await total()).toBe(5)
 })
 

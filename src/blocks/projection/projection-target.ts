@@ -40,7 +40,7 @@ export interface ProjectionTarget<Access> {
   apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
   /** Makes this version live, unless a newer one already is. */
   promote(version: number): Promise<void>
-  /** Removes the rows and the checkpoint of a version that is not live. Returns false if the checkpoint has changed. */
+  /** Removes a version's rows and checkpoint. Returns false if it is live, or if the checkpoint has changed. */
   discard(version: number, checkpoint: Checkpoint): Promise<boolean>
   /** Removes the versions that are older than the live one. */
   removeOlder(): Promise<void>

@@ -226,8 +226,8 @@ export class Projector<Data, Access> {
     const hasApplied = position !== undefined && !(origin && isAtLeast(origin, position))
     // A trim that began before the first checkpoint can overtake a version. It starts again, unless its rows are in use.
     if (position && (isAtLeast(position, start) || (hasApplied && live === version))) return position
+    const where = `projection ${name}`
     if (countBetween([], start) > 0 && !allowTrimmed) {
-      const where = `projection ${name}`
       const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
       const advice = 'set allowTrimmed: true if the retained events are enough'
       if (live !== undefined && live < version) {
@@ -243,6 +243,10 @@ export class Projector<Data, Access> {
     if (hasApplied) {
       // Continuing after a gap would give wrong rows, such as one whose deletion was skipped.
       if (!(await target.discard(version, checkpoint))) throw checkpointConflict()
+      logOf(this.#context).warn(
+        { event: 'projection-restarted', where },
+        `${where}: version ${version} is built again from ${positionToText(start)}, because the events after ${positionToText(position)} were removed: check any grants on its tables, and anything that it wrote elsewhere`,
+      )
       return this.#start(live, leadership)
     }
     const next = { topic: source.name, position: start, origin: start }

@@ -210,7 +210,10 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
       `select version from ${TABLE} where name = $1 and version < $2 order by version desc`,
       [this.#name, live ?? 0],
     )
-    for (const { version } of rows) await this.#locking(IDLE_MS, (sql) => this.#drop(sql, Number(version)))
+    for (const { version } of rows)
+      await this.#locking(IDLE_MS, async (sql) =>
+        this.#drop(sql, Number(version), await this.#foreignObjects(sql, Number(version))),
+      )
   }
 
   async discard(version: number, { token }: Checkpoint): Promise<boolean> {
@@ -219,14 +222,17 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return this.#locking(IDLE_MS, async (sql) => {
       const statement = `select 1 from ${TABLE} where name = $1 and version = $2 and position = $3 and not is_live for update`
       if ((await sql.query(statement, [this.#name, version, token])).rows.length === 0) return false
-      await this.#drop(sql, version)
+      const created = new Set((await this.#read(sql, version)).objects)
+      const foreign = (await dependentsOf(sql, this.#schemaOf(version, false))).filter(
+        ({ key }) => !created.has(key),
+      )
+      await this.#drop(sql, version, foreign)
       return true
     })
   }
 
-  async #drop(sql: SqlTransaction, version: number): Promise<void> {
+  async #drop(sql: SqlTransaction, version: number, foreign: readonly Dependent[]): Promise<void> {
     const schema = this.#schemaOf(version, false)
-    const foreign = await this.#foreignObjects(sql, version)
     if (foreign.length > 0)
       refuseArgument(
         `the schema ${schema} is kept, because the application may own ${listOf(foreign)}`,

@@ -101,8 +101,13 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     const key = liveKey(this.#name)
     const { value, version: ifVersion } = await this.#context.store.get(key)
     if (value !== undefined && Number(text(value)) >= version) return
+    // Comparing the checkpoint keeps a promotion that has timed out from committing after `discard` has begun.
+    const { token } = await this.checkpoint(version)
     const { committed } = await this.#context.store.commit({
-      comparisons: [{ key, version: ifVersion }],
+      comparisons: [
+        { key, version: ifVersion },
+        { key: checkpointKey(this.#name, version), version: token as Version },
+      ],
       operations: [{ kind: 'put', key, value: utf8(String(version)) }],
     })
     if (!committed) await this.promote(version)
@@ -113,12 +118,13 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     const key = checkpointKey(this.#name, version)
     const { value } = await store.get(key)
     if (value === undefined) return false
-    // Rewrite the checkpoint first, so that a batch that has timed out cannot commit while the rows are deleted.
+    // Rewrite the checkpoint first, so that no batch or promotion that has timed out can still commit.
     const fenced = await store.commit({
       comparisons: [{ key, version: token as Version }],
       operations: [{ kind: 'put', key, value }],
     })
-    return fenced.committed && this.#remove(version, [{ key, version: fenced.version }])
+    if (!fenced.committed || (await this.live()) === version) return false
+    return this.#remove(version, [{ key, version: fenced.version }])
   }
 
   async removeOlder(): Promise<void> {
