@@ -86,6 +86,7 @@ test.for([
   ['PUT', 'ECONNRESET', 200, []],
   ['PUT', 'ECONNREFUSED', 429, []],
   ['GET', 'ECONNRESET', 503, []],
+  ['OPTIONS', 'ECONNRESET', 503, []],
 ] as const)('a %s that gets %s and then %i logs %j', ([method, code, status, events]) =>
   withService(
     2,

@@ -167,7 +167,7 @@ export class ServiceClient {
 
   /** A 429 or 503 means that nothing was done, but says nothing about an earlier attempt whose outcome is unknown. */
   #warnIfRefused({ method }: OutgoingRequest, { status }: Response): void {
-    if (READ_METHODS.has(method) || (status !== 429 && status !== 503)) return
+    if (READ_METHODS.has(method) || method === 'OPTIONS' || (status !== 429 && status !== 503)) return
     const where = `service ${this.#service}`
     logOf(this.#context).warn(
       { event: 'retry-refused', where },
