@@ -1,7 +1,8 @@
 import { concatBytes, text } from '../../foundation/bytes.ts'
-import type { EventLog, EventPlace } from '../../ports/event-log/event-log.ts'
+import type { EventLog, EventPlace, LogExtent } from '../../ports/event-log/event-log.ts'
 import { checkEventSize } from '../../ports/event-log/limits.ts'
 import { after, later, positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
@@ -11,10 +12,7 @@ import type { PublishedEvent } from './event.ts'
 import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
-import { readRetained } from './read-retained.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
-
-export { rangeToRead, readRetained } from './read-retained.ts'
 
 /** A page of events ends once this many bytes have been read. */
 const PAGE_BYTES = 2_000_000
@@ -151,4 +149,15 @@ export async function warnIfEventStore(
 ): Promise<void> {
   if (log instanceof StoredEventLog && (await hasStreams(context.store, topic, call)))
     warnOfPublishing(context, topic)
+}
+
+/** Returns the range that a read covers. `from` is `start`, `now` or a cursor. */
+export async function rangeToRead(
+  log: EventLog,
+  topic: string,
+  from: string,
+  warn: (message: string) => void,
+): Promise<LogExtent> {
+  const { start, end } = await log.extent(topic)
+  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, from, end, warn), end }
 }

@@ -2,6 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
+import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { listNames } from '../core/rows/list-names.ts'
@@ -9,7 +10,6 @@ import { jsonCodec } from '../keyspace/value-codec.ts'
 import { GroupRows, offsetId, partsOf } from './group/storage/group-rows.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { StoredProgress } from './group/storage/stored-progress.ts'
-import { readRetained } from './read-retained.ts'
 
 /** The state of an event in one consumer group. An event is still `waiting` while its handler runs. */
 export interface Handling {

@@ -1,24 +1,6 @@
-import type {
-  EventLog,
-  LogEvent,
-  LogExtent,
-  LogPosition,
-  ReadLogOptions,
-} from '../../ports/event-log/event-log.ts'
-import { countBetween, earlier, later } from '../../ports/event-log/position.ts'
-import { hasCode } from '../core/classify-error.ts'
-import { resumeAt } from './cursor.ts'
-
-/** Returns the range that a read covers. `from` is `start`, `now` or a cursor. */
-export async function rangeToRead(
-  log: EventLog,
-  topic: string,
-  from: string,
-  warn: (message: string) => void,
-): Promise<LogExtent> {
-  const { start, end } = await log.extent(topic)
-  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, from, end, warn), end }
-}
+import { codeOf } from '../../foundation/error-details.ts'
+import type { EventLog, LogEvent, LogPosition, ReadLogOptions } from './event-log.ts'
+import { countBetween, earlier, later } from './position.ts'
 
 /**
  * Like `log.read`, but a read without a saved cursor starts later if a trim overtakes it before its first event. It
@@ -40,7 +22,7 @@ export async function* readRetained(
       }
       return
     } catch (error) {
-      if (!maySkip || !hasCode(error, 'compacted')) throw error
+      if (!maySkip || codeOf(error) !== 'compacted') throw error
       const retained = earlier((await log.extent(topic)).start, end)
       if (countBetween(start, retained) === 0) throw error
       start = later(start, retained)
