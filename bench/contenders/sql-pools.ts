@@ -18,7 +18,7 @@ export type Query = (text: string, values?: number[]) => Promise<unknown>
 
 type Search = (text: string, values: number[] | undefined, options: MergeOptions) => Promise<unknown>
 
-/** A primary with a replica, and three shards that are databases of the primary. Each has a table `line` of `ROWS` rows. */
+/** A primary with a replica, and three shards that are databases of the primary. Each has a table `line` of about `ROWS` rows. */
 export interface SqlPools {
   readonly bare: { readonly primary: Query; readonly replica: Query; readonly shards: readonly Query[] }
   readonly routed: Query
@@ -43,9 +43,11 @@ export const postgresPools: OpenPools = async (dure, cleanup) => {
     shards: urls.map(([, url]) => bareOf(url)),
   }
   for (const name of SHARDS) await bare.primary(`create database ${name}`)
-  await fill([bare.primary, ...bare.shards], `generate_series(1, ${ROWS}) seq`, 'vacuum analyze line')
+  await fill(bare, (count) => `generate_series(1, ${count}) seq`)
   const db = cleanup.use(dure.databases({ primary, replicas: [replica], waitMs: WAIT_MS }))
   const shards = cleanup.use(dure.databases({ shards: Object.fromEntries(urls) }))
+  await shards.rebalance({ line: 'id' })
+  for (const query of [bare.primary, ...bare.shards]) await query('vacuum analyze line')
   return {
     bare,
     routed: queryOf(db.pool),
@@ -73,8 +75,11 @@ export const mariadbPools: OpenPools = async (dure, cleanup) => {
     replica: bareOf(replica),
     shards: urls.map(([, url]) => bareOf(url)),
   }
-  await fill([bare.primary, ...bare.shards], `seq_1_to_${ROWS}`, 'analyze table line')
+  await fill(bare, (count) => `seq_1_to_${count}`)
   const kind = 'mariadb'
+  await using setup = dure.databases({ kind, shards: Object.fromEntries(urls) })
+  await setup.rebalance({ line: 'id' })
+  for (const query of [bare.primary, ...bare.shards]) await query('optimize table line')
   const db = cleanup.use(dure.databases({ kind, primary, replicas: [replica], waitMs: WAIT_MS }))
   const searchWith = (pipelining: boolean): Search => {
     const shards = cleanup.use(
@@ -91,11 +96,13 @@ export const mariadbPools: OpenPools = async (dure, cleanup) => {
   }
 }
 
-/** `numbers` is a table with the column `seq`. */
-async function fill(databases: readonly Query[], numbers: string, analyze: string): Promise<void> {
-  for (const query of databases) {
+/** The first shard gets the rows of all shards, for `rebalance` to spread. `numbers` gives a table with the column `seq`. */
+async function fill(
+  { primary, shards }: SqlPools['bare'],
+  numbers: (count: number) => string,
+): Promise<void> {
+  for (const query of [primary, ...shards])
     await query('create table line (id int primary key, changes int not null, text varchar(20) not null)')
-    await query(`insert into line select seq, 0, 'x' from ${numbers}`)
-    await query(analyze)
-  }
+  await primary(`insert into line select seq, 0, 'x' from ${numbers(ROWS)}`)
+  await shards[0]!(`insert into line select seq, 0, 'x' from ${numbers(ROWS * shards.length)}`)
 }
