@@ -121,7 +121,15 @@ const cache: DataKind = {
   title: 'cache',
   spaces: ['+cache'],
   write: ({ dure }, name, id) => cacheOf(dure, name).set(`${id}`, id),
-  has: async ({ dure }, name, id) => (await cacheOf(dure, name).get(`${id}`)) === id,
+  async has({ dure }, name, id) {
+    const cache = cacheOf(dure, name)
+    const { bypasses } = cache.stats()
+    const value = await cache.get(`${id}`)
+    // `get` also returns undefined in an outage, which says nothing about the stored value.
+    if (value === undefined && cache.stats().bypasses > bypasses)
+      throw new DureError('unavailable', 'the cache could not read from the store')
+    return value === id
+  },
 }
 
 const blob: DataKind = {
