@@ -1,9 +1,16 @@
 import { DureError } from '../foundation/errors.ts'
-import { describeLoss, type Removal, STILL_HANDING_OVER } from '../ports/cluster/node-removal.ts'
+import {
+  describeLoss,
+  OPERATOR_NEEDED_MS,
+  type Removal,
+  STILL_HANDING_OVER,
+} from '../ports/cluster/node-removal.ts'
 import { printable } from '../terminal/style.ts'
 import { type CommandContext, say } from './command-context.ts'
 
 const NOTICE_EVERY_MS = 10_000
+/** A removal fails after this many consecutive attempts that report no handover in progress. */
+const STALLS_MAX = 3
 
 export const sayWarning = (context: CommandContext, text: string): void =>
   say(context, `${context.styles.stderr('warn', 'warning')}  ${printable(text)}`)
@@ -29,16 +36,15 @@ export async function whileHandingOver(
   remove: () => Promise<Removal>,
 ): Promise<Removal> {
   const sayWaiting = waitingNotice(context, node)
-  // A plain `timeout` is retried too, because the request may have timed out just before the cluster responded that the
-  // handover is in progress. Give up after two plain timeouts in a row.
-  for (let mayTimeOut = true; ; sayWaiting()) {
+  // An attempt ends with the last response before its timeout. That may be any transient error, such as a leadership
+  // transfer, although the removal is making progress.
+  for (let stalls = 0; ; sayWaiting()) {
     try {
       return await remove()
     } catch (error) {
-      if (!(error instanceof DureError)) throw error
-      const isInProgress = error.message.includes(STILL_HANDING_OVER)
-      if (!isInProgress && !(mayTimeOut && error.code === 'timeout')) throw error
-      mayTimeOut = isInProgress
+      if (!(error instanceof DureError && (error.retryable || error.code === 'timeout'))) throw error
+      stalls = error.message.includes(STILL_HANDING_OVER) ? 0 : stalls + 1
+      if (stalls === STALLS_MAX || error.retryAfterMs === OPERATOR_NEEDED_MS) throw error
     }
     context.shell.interrupted.throwIfAborted()
   }

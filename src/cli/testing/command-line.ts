@@ -87,7 +87,8 @@ export class TestCluster {
   /** Runs a command with `--json`, and returns the parsed output. */
   // biome-ignore lint/suspicious/noExplicitAny: the assertions check its shape.
   async json(...args: readonly string[]): Promise<any> {
-    const { stdout } = await this.run(...args, '--json')
+    const { code, stdout, stderr } = await this.run(...args, '--json')
+    if (stdout === '') throw new Error(`dure ${args.join(' ')} exited with ${code}: ${stderr}`)
     return JSON.parse(stdout)
   }
 

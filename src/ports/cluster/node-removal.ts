@@ -65,6 +65,12 @@ export const MAINTENANCE_NAME = '+maintenance'
  */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 
+/**
+ * The `retryAfterMs` value used when a member cannot be removed until an operator intervenes. It is longer than the
+ * client's remaining timeout, so the client reports the error at once instead of retrying.
+ */
+export const OPERATOR_NEEDED_MS = 60_000
+
 export const kindOf = (settings: ReplicatedSettings): KeyspaceLoss['kind'] =>
   settings.copy === 'primary' ? 'primary' : (settings.type ?? 'quorum')
 

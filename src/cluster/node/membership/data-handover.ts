@@ -5,6 +5,7 @@ import {
   type Drain,
   describeLoss,
   type KeyspaceLoss,
+  OPERATOR_NEEDED_MS,
   type Removal,
   STILL_HANDING_OVER,
 } from '../../../ports/cluster/node-removal.ts'
@@ -34,11 +35,6 @@ import { ReplicaMap } from './replica-map.ts'
 
 const RESPONSE_MS_MAX = 1_000
 const RETRY_INTERVAL_MS = 300
-/**
- * The `retryAfterMs` value used when a member cannot be removed until an operator intervenes. It is longer than the
- * client's remaining timeout, so the client reports the error at once instead of retrying.
- */
-const OPERATOR_NEEDED_MS = 60_000
 /**
  * A connected node counts as dead only if the leader has not heard from it for this long. Until then it is merely slow.
  */

@@ -1,4 +1,5 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import { STILL_HANDING_OVER } from '../../../../ports/cluster/node-removal.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { LocatedPartition } from './located-partition.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
@@ -38,7 +39,8 @@ export class LeavingNodes {
     if (partitions.length === 0) return reply(undefined)
     this.#untilMs.set(node, runtime.clock.monotonicMs() + LEAVING_MS_MAX)
     wake()
-    const kept: GroupId[] = []
+    const moving: GroupId[] = []
+    const stalled: GroupId[] = []
     let missing = partitions.length
     for (const { map, partition } of partitions) {
       const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
@@ -46,8 +48,14 @@ export class LeavingNodes {
       requestVoters(this.#dependencies, partition.id, (voters) => {
         // The partition map changes before the Raft membership does, so also ask the partition's leader whether the
         // node is still a voter. Without a response, assume that it is.
-        if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
-        if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
+        if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) {
+          const areTargetsUp = partition.members.every(
+            (member) => member === node || this.#isReachable(member),
+          )
+          if (voters !== undefined && areTargetsUp) moving.push(partition.id)
+          else stalled.push(partition.id)
+        }
+        if (--missing === 0) reply(describeProblem(node, moving, stalled))
       })
     }
   }
@@ -59,9 +67,7 @@ export class LeavingNodes {
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     const partitions = [...this.#dependencies.all()]
     if (partitions.length === 0) return reply([])
-    const { self, runtime } = this.#dependencies
-    const remains = (voter: number): boolean =>
-      voter !== node && (voter === self || runtime.network.isReachable(endpoint(voter)))
+    const remains = (voter: number): boolean => voter !== node && this.#isReachable(voter)
     const stranded = new Set<string>()
     let missing = partitions.length
     for (const { keyspace, partition } of partitions) {
@@ -71,10 +77,25 @@ export class LeavingNodes {
       })
     }
   }
+
+  #isReachable(node: number): boolean {
+    const { self, runtime } = this.#dependencies
+    return node === self || runtime.network.isReachable(endpoint(node))
+  }
 }
 
-function say(node: NodeId, kept: readonly GroupId[]): string {
-  const named = kept.slice(0, NAMED_MAX).join(', ')
-  const more = kept.length > NAMED_MAX ? ` and ${kept.length - NAMED_MAX} more` : ''
-  return `node ${node} still holds partitions ${named}${more}, which are moving to others: ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
+function describeProblem(
+  node: NodeId,
+  moving: readonly GroupId[],
+  stalled: readonly GroupId[],
+): string | undefined {
+  if (stalled.length > 0)
+    return `node ${node} still holds partitions ${listed(stalled)}, which have no leader or have a node that is down: start their nodes, or ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
+  if (moving.length === 0) return undefined
+  return `node ${node} ${STILL_HANDING_OVER} (partitions ${listed(moving)}) and is not removed yet: ask again in a moment`
+}
+
+function listed(partitions: readonly GroupId[]): string {
+  const more = partitions.length > NAMED_MAX ? ` and ${partitions.length - NAMED_MAX} more` : ''
+  return partitions.slice(0, NAMED_MAX).join(', ') + more
 }

@@ -1,0 +1,33 @@
+import { expect, test, vi } from 'vitest'
+import { DureError } from '../foundation/errors.ts'
+import { OPERATOR_NEEDED_MS, STILL_HANDING_OVER } from '../ports/cluster/node-removal.ts'
+import type { CommandContext } from './command-context.ts'
+import { whileHandingOver } from './removal.ts'
+
+const context = { shell: { interrupted: new AbortController().signal } } as CommandContext
+const removal = { lost: [], weakened: [] }
+const later = (message: string, retryAfterMs = 100) =>
+  new DureError('unavailable', message, { retryable: true, retryAfterMs })
+const moving = later(`node 3 ${STILL_HANDING_OVER} users`)
+const transfer = later('node 3 is the leader, and transfers leadership')
+const timeout = new DureError('timeout', 'no node responded')
+
+function removeAfter(...errors: DureError[]) {
+  const attempt = vi.fn(async () => removal)
+  for (const error of errors) attempt.mockRejectedValueOnce(error)
+  return whileHandingOver(context, 3, attempt)
+}
+
+test('a removal continues when an attempt happens to end with a transient error', async () => {
+  expect(await removeAfter(transfer)).toBe(removal)
+  expect(await removeAfter(moving, timeout, moving, moving, moving, timeout, transfer)).toBe(removal)
+})
+
+test('a removal fails when it stalls, and at once when it is refused', async () => {
+  await expect(removeAfter(moving, transfer, transfer, timeout)).rejects.toBe(timeout)
+  for (const refusal of [
+    later('could lose users', OPERATOR_NEEDED_MS),
+    new DureError('invalid', 'not a member'),
+  ])
+    await expect(removeAfter(moving, refusal)).rejects.toBe(refusal)
+})
