@@ -126,7 +126,8 @@ function format(
     return [`${name}: Dure/etcd ${rate} × the ${counted}, ${formatNumber(dure.p99Ms / etcd.p99Ms)} × the p99`]
   })
   const memory = [...bytesEach].map(
-    ([name, bytes]) => `${name}: ${formatNumber(bytes / 1_024)} KiB of server memory per ${things.name}`,
+    ([name, bytes]) =>
+      `${name}: the servers' resident memory grew by ${formatNumber(bytes / 1_024)} KiB per ${things.name}`,
   )
   return [table, ...ratios, ...memory].join('\n\n')
 }

@@ -33,19 +33,23 @@ export function threadsCpuTimeMs(pid: number): number | undefined {
 
 /** Like `threadsCpuTimeMs`, with the children of the process, running or ended. PostgreSQL has one for each connection. */
 export function treeCpuTimeMs(pid: number): number | undefined {
-  let children: string[]
+  for (;;) {
+    const [endedTicks, children] = [ticksOf(pid, 'ended children'), childrenOf(pid)]
+    const ownMs = threadsCpuTimeMs(pid)
+    if (ownMs === undefined || endedTicks === undefined || children === undefined) return undefined
+    const runningMs = children.reduce((sum, child) => sum + (treeCpuTimeMs(child) ?? 0), 0)
+    // A child that ended during these reads may be missing from both sums.
+    if (ticksOf(pid, 'ended children') === endedTicks) return ownMs + runningMs + endedTicks * TICK_MS
+  }
+}
+
+function childrenOf(pid: number): number[] | undefined {
   try {
-    children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ').filter(Boolean)
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ').filter(Boolean).map(Number)
   } catch {
     // The process has ended, or the system has no `/proc`.
     return undefined
   }
-  const [ownMs, endedTicks] = [threadsCpuTimeMs(pid), ticksOf(pid, 'ended children')]
-  if (ownMs === undefined || endedTicks === undefined) return undefined
-  return children.reduce(
-    (sum, child) => sum + (treeCpuTimeMs(Number(child)) ?? 0),
-    ownMs + endedTicks * TICK_MS,
-  )
 }
 
 function ticksOf(pid: number, whose: 'own' | 'ended children' = 'own'): number | undefined {
