@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { DureError } from '../foundation/errors.ts'
-import { OPERATOR_NEEDED_MS, STILL_HANDING_OVER } from '../ports/cluster/node-removal.ts'
+import { OPERATOR_NEEDED_MS, STILL_CATCHING_UP, STILL_HANDING_OVER } from '../ports/cluster/node-removal.ts'
 import type { CommandContext } from './command-context.ts'
-import { whileHandingOver } from './removal.ts'
+import { whileCopying } from './removal.ts'
 
 const context = { shell: { interrupted: new AbortController().signal } } as CommandContext
 const removal = { lost: [], weakened: [] }
@@ -15,7 +15,7 @@ const timeout = new DureError('timeout', 'no node responded')
 function removeAfter(...errors: DureError[]) {
   const attempt = vi.fn(async () => removal)
   for (const error of errors) attempt.mockRejectedValueOnce(error)
-  return whileHandingOver(context, 3, attempt)
+  return whileCopying(context, 3, 'handover', attempt)
 }
 
 test('a removal continues when an attempt happens to end with a transient error', async () => {
@@ -30,4 +30,16 @@ test('a removal fails when it stalls, and at once when it is refused', async () 
     new DureError('invalid', 'not a member'),
   ])
     await expect(removeAfter(moving, refusal)).rejects.toBe(refusal)
+})
+
+test('a removal waits out a lost majority only once its handover has started', async () => {
+  const outage = later('the cluster has lost its majority; no leader')
+  await expect(removeAfter(outage)).rejects.toBe(outage)
+  expect(await removeAfter(moving, outage)).toBe(removal)
+})
+
+test('a replacement waits for as long as its learner catches up', async () => {
+  const promote = vi.fn(async () => 'voter')
+  for (let lag = 9; lag > 0; lag--) promote.mockRejectedValueOnce(later(`${lag} ${STILL_CATCHING_UP}`))
+  expect(await whileCopying(context, 6, 'catch-up', promote)).toBe('voter')
 })

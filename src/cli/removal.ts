@@ -1,50 +1,63 @@
+import { namesLostMajority } from '../cluster/wire/lost-majority.ts'
 import { DureError } from '../foundation/errors.ts'
 import {
   describeLoss,
   OPERATOR_NEEDED_MS,
   type Removal,
+  STILL_CATCHING_UP,
   STILL_HANDING_OVER,
 } from '../ports/cluster/node-removal.ts'
 import { printable } from '../terminal/style.ts'
 import { type CommandContext, say } from './command-context.ts'
 
 const NOTICE_EVERY_MS = 10_000
-/** A removal fails after this many consecutive attempts that report no handover in progress. */
+/** A membership change fails after this many consecutive attempts that report no progress. */
 const STALLS_MAX = 3
 
 export const sayWarning = (context: CommandContext, text: string): void =>
   say(context, `${context.styles.stderr('warn', 'warning')}  ${printable(text)}`)
 
-/**
- * Returns a function to call repeatedly while `node` hands over its data to other nodes. The function prints a progress
- * line at most every ten seconds.
- */
-export function waitingNotice(context: CommandContext, node: number): () => void {
+/** What a command can wait for: the part of an error that reports progress, and the notice for the user. */
+const waits = {
+  handover: {
+    marker: STILL_HANDING_OVER,
+    notice: 'hand over its keyspaces; the handover continues after Ctrl-C',
+  },
+  'catch-up': { marker: STILL_CATCHING_UP, notice: 'catch up; after Ctrl-C, repeat the command to continue' },
+} as const
+type Wait = keyof typeof waits
+
+/** Returns a function to call repeatedly while waiting for `node`. It prints a line at most every ten seconds. */
+export function waitingNotice(context: CommandContext, node: number, wait: Wait): () => void {
   let saidMs = performance.now()
   return () => {
     if (performance.now() - saidMs < NOTICE_EVERY_MS) return
     saidMs = performance.now()
-    const text = `waiting for node ${node} to hand over its keyspaces; the handover continues after Ctrl-C`
-    say(context, context.styles.stderr('quiet', text))
+    say(context, context.styles.stderr('quiet', `waiting for node ${node} to ${waits[wait].notice}`))
   }
 }
 
-/** Retries a member removal for as long as it times out because the node is still handing over its data. */
-export async function whileHandingOver(
+/** Retries a membership change for as long as it times out because the node's data is still being copied. */
+export async function whileCopying<Result>(
   context: CommandContext,
   node: number,
-  remove: () => Promise<Removal>,
-): Promise<Removal> {
-  const sayWaiting = waitingNotice(context, node)
+  wait: Wait,
+  change: () => Promise<Result>,
+): Promise<Result> {
+  const sayWaiting = waitingNotice(context, node, wait)
+  let hasStarted = false
   // An attempt ends with the last response before its timeout. That may be any transient error, such as a leadership
-  // transfer, although the removal is making progress.
+  // transfer, although the change is making progress.
   for (let stalls = 0; ; sayWaiting()) {
     try {
-      return await remove()
+      return await change()
     } catch (error) {
       if (!(error instanceof DureError && (error.retryable || error.code === 'timeout'))) throw error
-      stalls = error.message.includes(STILL_HANDING_OVER) ? 0 : stalls + 1
+      stalls = error.message.includes(waits[wait].marker) ? 0 : stalls + 1
+      hasStarted ||= stalls === 0
       if (stalls === STALLS_MAX || error.retryAfterMs === OPERATOR_NEEDED_MS) throw error
+      // The cluster has not recorded that the node was up. If it died now, a retry would accept the loss of its data.
+      if (!hasStarted && namesLostMajority(error.message)) throw error
     }
     context.shell.interrupted.throwIfAborted()
   }

@@ -150,7 +150,7 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
     let handover = await step()
     if (handover === undefined) await refuseUnlessOnlyPartitions(cluster, node)
     await setDrained(cluster, node, true)
-    const sayWaiting = waitingNotice(context, node)
+    const sayWaiting = waitingNotice(context, node, 'handover')
     for (; handover !== undefined && handover.moving.length > 0; handover = await step()) {
       sayWaiting()
       await sleep(nodeTime, HANDOVER_POLL_MS, context.shell.interrupted)

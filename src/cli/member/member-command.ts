@@ -15,7 +15,7 @@ import { addDrainCommand } from '../keyspace/move-commands.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { sayRemoval, whileHandingOver } from '../removal.ts'
+import { sayRemoval, whileCopying } from '../removal.ts'
 import { withMembers } from '../with-members.ts'
 import { replaceMember } from './replace-member.ts'
 
@@ -234,7 +234,7 @@ async function remove(
 ): Promise<Removal> {
   const removal = await withMembers(context, options, 'member remove', (members) => {
     const attempt = () => members.remove(node, { timeoutMs: options.timeoutMs, force })
-    return isPatient ? whileHandingOver(context, node, attempt) : attempt()
+    return isPatient ? whileCopying(context, node, 'handover', attempt) : attempt()
   })
   if (options.connect === undefined) {
     const { directory } = localCluster(options, 'member remove')
@@ -283,7 +283,10 @@ async function replace(
       knownNodes: () => knownNodes(context, directory, options),
       isUsedUp: (number) => isUsedUp(context, number, options),
       add: () => add(context, node, {}, quiet),
-      promote: () => promote(context, node, {}, quiet),
+      promote: () => {
+        const attempt = () => promote(context, node, {}, quiet)
+        return isPatient ? whileCopying(context, node, 'catch-up', attempt) : attempt()
+      },
       remove: async () => {
         removal = await remove(context, dead, { isPatient }, quiet)
       },

@@ -7,8 +7,10 @@ const FIRST_CLAUSE = /^[^;]* lost its (?:majority|quorum)[^;]*/
 export const isOutage = ({ code, retryable }: ErrorResponse): boolean =>
   retryable && (code === 'not-leader' || code === 'unavailable' || code === 'timeout')
 
+export const namesLostMajority = (message: string): boolean => FIRST_CLAUSE.test(message)
+
 /** Prefixes `message` with the lost majority that `source` names, unless `message` names one itself. */
 export function withLostMajority(message: string, source: string | undefined): string {
   const cause = source?.match(FIRST_CLAUSE)?.[0]
-  return cause === undefined || FIRST_CLAUSE.test(message) ? message : `${cause}; ${message}`
+  return cause === undefined || namesLostMajority(message) ? message : `${cause}; ${message}`
 }

@@ -65,6 +65,9 @@ export const MAINTENANCE_NAME = '+maintenance'
  */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 
+/** Like `STILL_HANDING_OVER`, for the promotion of the learner that replaces a node. */
+export const STILL_CATCHING_UP = 'entries behind the leader and would delay commits'
+
 /**
  * The `retryAfterMs` value used when a member cannot be removed until an operator intervenes. It is longer than the
  * client's remaining timeout, so the client reports the error at once instead of retrying.

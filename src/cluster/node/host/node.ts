@@ -230,6 +230,7 @@ export class EmbeddedNode {
       system,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
       movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
+      keepPartitions: (node) => this.#partitions.cancelLeaving(node),
       strandedBy: (node, reply) => this.#partitions.strandedBy(node, reply),
     })
     this.#health = new HealthMonitor({

@@ -12,13 +12,13 @@ import {
 import { votersOf } from '../../../protocols/partitions/partition-map.ts'
 import { nextReplicas } from '../../../protocols/primary/in-sync-replicas.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
-import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
 import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
+import { isDown } from '../group/members/is-down.ts'
 import { refusal } from '../group/requests/proposals.ts'
 import type { SendRequest } from '../replication/primary/write-placement.ts'
 import { replicaRequest } from '../replication/quorum/replica-request.ts'
@@ -35,10 +35,8 @@ import { ReplicaMap } from './replica-map.ts'
 
 const RESPONSE_MS_MAX = 1_000
 const RETRY_INTERVAL_MS = 300
-/**
- * A connected node counts as dead only if the leader has not heard from it for this long. Until then it is merely slow.
- */
-const SILENT_MS_MIN = 3_000
+/** A caller that waits for a removal repeats its request within this time. */
+const REPEAT_MS_MAX = 2_000
 /** The number of recent member removals for which the cluster remembers what data was lost. */
 const REMOVALS_MAX = 32
 
@@ -54,6 +52,8 @@ interface DataHandoverDependencies {
   readonly areReplicasMoving: () => boolean
   /** Starts to move the partitions away from a node, and reports those that remain. */
   readonly movePartitions: (node: NodeId, reply: (problem?: string) => void) => void
+  /** Cancels `movePartitions`. Moves that have started finish. */
+  readonly keepPartitions: (node: NodeId) => void
   /** Reports the split keyspaces in which some partition would have no reachable majority without this node. */
   readonly strandedBy: (node: NodeId, reply: (keyspaces: readonly string[]) => void) => void
 }
@@ -80,6 +80,7 @@ type Progress =
 export class DataHandover {
   readonly replicas: ReplicaMap
   readonly #dependencies: DataHandoverDependencies
+  readonly #lastRemovalRequestMs = new Map<NodeId, number>()
 
   constructor(dependencies: DataHandoverDependencies) {
     this.#dependencies = dependencies
@@ -98,7 +99,8 @@ export class DataHandover {
    * otherwise with the reason why not.
    */
   askToLeave({ node, force }: MemberRequest, reply: (refused?: ErrorResponse) => void): void {
-    const { movePartitions, strandedBy } = this.#dependencies
+    const { runtime, movePartitions, strandedBy } = this.#dependencies
+    this.#lastRemovalRequestMs.set(node, runtime.clock.monotonicMs())
     const afterPartitions = (go: (lost: readonly KeyspaceLoss[]) => void): void => {
       if (!this.#mayHoldPartitions(node)) return go([])
       if (!force)
@@ -115,9 +117,10 @@ export class DataHandover {
       return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
-        // Without --force, accept data loss only if the node is dead and never started handing over its data. If it
-        // died during a handover, refuse: the operator asked for the removal expecting that nothing would be lost.
-        const isExpected = progress.isDead && !this.#leavingMembers.leaving.includes(node)
+        // Without --force, accept data loss only if the node was already dead when its handover was requested. If it
+        // died later, refuse: the operator asked for the removal expecting that nothing would be lost.
+        const { leaving, waiting } = this.#leavingMembers
+        const isExpected = progress.isDead && !leaving.includes(node) && !waiting.includes(node)
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
       }
@@ -196,10 +199,22 @@ export class DataHandover {
   #undoDrain(node: NodeId, reply: Reply): void {
     const done = (): void => reply(json<Drain>({ moving: [], kept: [], weakened: [] }))
     this.#whenCurrent(reply, () => {
-      const { leaving, handedOver } = this.#leavingMembers
-      if (!leaving.includes(node)) return done()
+      const { runtime, keepPartitions } = this.#dependencies
+      const requestedMs = this.#lastRemovalRequestMs.get(node) ?? Number.NEGATIVE_INFINITY
+      // The next request of that caller would start the handover again.
+      if (runtime.clock.monotonicMs() - requestedMs < REPEAT_MS_MAX)
+        return reply(
+          later(`a removal of node ${node} is running: stop that command first. Nothing was changed`),
+        )
+      keepPartitions(node)
+      const { leaving, waiting, handedOver } = this.#leavingMembers
+      if (!leaving.includes(node) && !waiting.includes(node)) return done()
       const others = (nodes: readonly NodeId[]) => nodes.filter((other) => other !== node)
-      this.#write({ leaving: others(leaving), handedOver: others(handedOver) }, reply, done)
+      this.#write(
+        { leaving: others(leaving), waiting: others(waiting), handedOver: others(handedOver) },
+        reply,
+        done,
+      )
     })
   }
 
@@ -207,8 +222,12 @@ export class DataHandover {
   #step(node: NodeId, fail: (error: ErrorResponse) => void, done: (progress: Progress) => void): void {
     this.#survey((survey) =>
       this.#whenCurrent(fail, () => {
-        const { system, areReplicasMoving } = this.#dependencies
-        const { leaving, handedOver } = this.#leavingMembers
+        const { runtime, system, areReplicasMoving } = this.#dependencies
+        const { leaving, waiting, handedOver } = this.#leavingMembers
+        const recordWait = (then: () => void): void => {
+          if (survey.get(node) === undefined || waiting.includes(node)) return then()
+          this.#write({ waiting: [...waiting, node] }, fail, then)
+        }
         const others = system.raft.membership.voters.filter((other) => other !== node)
         const leaderless = this.replicas.leaderlessOn(node)
         const primaries = this.replicas.primariesOn(node)
@@ -220,16 +239,19 @@ export class DataHandover {
           )
         }
         if (handedOver.includes(node) && keyspaces.length === 0) return done({ state: 'done' })
-        const slow = [...survey.keys()].find((member) => !survey.get(member) && !this.#isDead(member))
+        const slow = [...survey.keys()].find(
+          (member) => !survey.get(member) && !isDown(runtime, system.raft, member),
+        )
         if (slow !== undefined)
-          return fail(later(`node ${slow} did not respond in time: ask again in a moment`))
+          return recordWait(() => fail(later(`node ${slow} did not respond in time: ask again in a moment`)))
         const blocked = this.#obstacle(node, survey)
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
           // Wait until replicas have finished moving before changing the consistent hashing ring again. A restarted
           // node knows only the last stable ring and the current one, so it could not find data placed by a ring in
           // between.
-          if (leaderless.length > 0 && areReplicasMoving()) return done({ state: 'moving', keyspaces })
+          if (leaderless.length > 0 && areReplicasMoving())
+            return recordWait(() => done({ state: 'moving', keyspaces }))
           return this.#write({ leaving: [...leaving, node] }, fail, () =>
             keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),
           )
@@ -275,15 +297,6 @@ export class DataHandover {
     })
   }
 
-  #isDead(node: NodeId): boolean {
-    const { runtime, system, self } = this.#dependencies
-    if (node === self) return false
-    if (!runtime.network.isReachable(endpoint(node))) return true
-    const heardMs =
-      system.raft.progress.find(({ id }) => id === node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY
-    return runtime.clock.monotonicMs() - heardMs >= SILENT_MS_MIN
-  }
-
   #survey(done: (survey: Survey) => void): void {
     const { system, self, router, open, ask, wake } = this.#dependencies
     const members = membersOf(system.raft.membership)
@@ -318,6 +331,7 @@ export class DataHandover {
     const value = encodeLeavingMembers({
       ...next,
       leaving: members(next.leaving),
+      waiting: members(next.waiting),
       handedOver: members(next.handedOver),
     })
     const command = encodeInternalCommit({

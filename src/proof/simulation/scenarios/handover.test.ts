@@ -231,3 +231,46 @@ test('a handover that cannot complete is refused before it changes anything, unl
     ])
   })
 })
+
+const removal = (node: NodeId): Request => ({
+  kind: 'member',
+  change: 'remove',
+  node,
+  peerAddress: '',
+  httpAddress: '',
+  force: false,
+})
+
+test('a node that dies while its removal waits for another handover is not removed, also by the next leader', () => {
+  overKeyspaces(5, { single: quorum(1, 1) }, (cluster) => {
+    const node = cluster.leader()
+    const drained = cluster.others(node)[0]!
+    retry(cluster, node, departureRequest('drain', drained))
+    expect(ask(cluster, node, removal(node))).toMatchObject({
+      message: expect.stringContaining('still handing over'),
+    })
+    expect(cluster.group(node).stateMachine.keyspaces.leavingMembers.leaving).toEqual([drained])
+    cluster.crash(node)
+    cluster.run(6_000)
+    expect(ask(cluster, cluster.leader(), removal(node))).toMatchObject({
+      message: expect.stringContaining('accept the loss with --force'),
+    })
+  })
+})
+
+test('a removal is cancelled only once its caller has stopped repeating it', () => {
+  overKeyspaces(3, { single: quorum(1, 1) }, (cluster) => {
+    const via = cluster.leader()
+    const node = cluster.others(via)[0]!
+    const undo = departureRequest('undo', node)
+    ask(cluster, via, removal(node))
+    expect(ask(cluster, via, undo)).toMatchObject({
+      message: expect.stringContaining('stop that command first'),
+    })
+    retry(cluster, via, undo)
+    expect(cluster.group(via).stateMachine.keyspaces.leavingMembers).toMatchObject({
+      leaving: [],
+      waiting: [],
+    })
+  })
+})

@@ -30,6 +30,7 @@ const view = (silent: readonly number[] = [], lagEntries = 0): LeaderView => ({
   protocolVersion: 3,
   versions: { dure: '0.2.0', protocol: 3 },
   isReachable: (node) => !silent.includes(node),
+  isDown: (node) => silent.includes(node),
   areReplicasMoving: false,
   matchOf: (node) => 100 + node,
   isFarBehind: () => false,
@@ -177,5 +178,11 @@ test('a member that moved says where it is, and a removed one hears that it is',
   expect(isDone(decideMembership(ask('announce', 2, { peerAddress: 'host2:7000' }), view()))).toBe(true)
   expect(decideMembership(ask('announce', 9, { peerAddress: 'a:1' }), view())).toMatchObject({
     response: { code: 'removed' },
+  })
+})
+
+test('a removal waits for a voter that is slow, but not down', () => {
+  expect(decideMembership(ask('remove', 3), { ...view([2]), isDown: () => false })).toMatchObject({
+    response: { code: 'unavailable', retryable: true },
   })
 })

@@ -1,6 +1,7 @@
 import { unreachable } from '../../../../foundation/assert.ts'
 import { NODE_ID_MAX, type NodeId } from '../../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../../foundation/version.ts'
+import { STILL_CATCHING_UP } from '../../../../ports/cluster/node-removal.ts'
 import type { Membership, MembershipChange, MembershipStep } from '../../../../protocols/raft/membership.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { MemberRequest, Response } from '../../../wire/envelope/envelope.ts'
@@ -18,6 +19,8 @@ export interface LeaderView {
   readonly versions: Versions | undefined
   /** Whether the node is connected and has responded within an election timeout. True for this node. */
   isReachable(node: NodeId): boolean
+  /** False for a node that is unreachable only because it is briefly slow. */
+  isDown(node: NodeId): boolean
   /** Whether leaderless keyspaces are being redistributed among the members. */
   readonly areReplicasMoving: boolean
   /** How many entries the node lags behind the leader's log, and whether it is close enough to become a voter. */
@@ -132,7 +135,7 @@ function promote(request: MemberRequest, view: LeaderView): Decision {
   }
   if (!isCaughtUp) {
     return wait(
-      `asked to promote node ${node}, which is ${entries} entries behind the leader and would delay commits: wait until it has caught up, and ask again`,
+      `asked to promote node ${node}, which is ${entries} ${STILL_CATCHING_UP}: wait until it has caught up, and ask again`,
     )
   }
   const problem = force ? undefined : quorumProblem([...view.membership.voters, node], view)
@@ -162,6 +165,8 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   }
   const problem = force ? undefined : quorumProblem(left, view)
   if (problem !== undefined) {
+    if (2 * left.filter(view.isDown).length < left.length)
+      return wait(`asked to remove node ${node}, but other voters respond slowly: ask again in a moment`)
     return refuse(
       `asked to remove node ${node}: ${problem}, or ask with --force if they are gone permanently`,
     )

@@ -11,6 +11,7 @@ import type { OpenRequest, OpenRequests } from '../../routing/open-requests.ts'
 import type { StateMachine } from '../../state-machine/state-machine.ts'
 import { refusal } from '../requests/proposals.ts'
 import { decideMembership, type LeaderView } from './decide-membership.ts'
+import { isDown } from './is-down.ts'
 import type { Versions } from './request-versions.ts'
 
 /** How long a membership request waits for the previous membership change to finish before it is rejected. */
@@ -254,6 +255,7 @@ export class MemberRequests {
       protocolVersion: stateMachine.protocolVersion,
       versions,
       isReachable,
+      isDown: (node) => isDown(runtime, raft, node),
       areReplicasMoving: this.#dependencies.areReplicasMoving(),
       matchOf: (node) => followers.get(node)?.matchIndex ?? 0,
       isFarBehind: (node) => {

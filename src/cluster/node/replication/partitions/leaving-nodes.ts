@@ -1,6 +1,8 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { STILL_HANDING_OVER } from '../../../../ports/cluster/node-removal.ts'
 import { endpoint } from '../../../../runtime/network.ts'
+import type { Group } from '../../group/group.ts'
+import { isDown } from '../../group/members/is-down.ts'
 import type { LocatedPartition } from './located-partition.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
@@ -9,6 +11,7 @@ const LEAVING_MS_MAX = 60_000
 const NAMED_MAX = 5
 
 interface LeavingNodesDependencies extends VotersDependencies {
+  readonly system: Group
   readonly all: () => Iterable<LocatedPartition>
   /** Wakes the planner, because a node is leaving. */
   readonly wake: () => void
@@ -30,13 +33,21 @@ export class LeavingNodes {
     return (this.#untilMs.get(node) ?? 0) > this.#dependencies.runtime.clock.monotonicMs()
   }
 
+  cancel(node: NodeId): void {
+    this.#untilMs.delete(node)
+  }
+
   /**
    * Starts moving partitions off a node, and replies with what still blocks its removal, or undefined if nothing does.
    */
   ask(node: NodeId, reply: (problem: string | undefined) => void): void {
-    const { runtime, all, wake } = this.#dependencies
+    const { runtime, system, all, wake } = this.#dependencies
     const partitions = [...all()]
     if (partitions.length === 0) return reply(undefined)
+    if (system.raft.membership.voters.every((voter) => voter === node || this.isLeaving(voter)))
+      return reply(
+        `node ${node} is the last voter that is not being removed, so no node can take over its partitions: add a node, or cancel another removal`,
+      )
     this.#untilMs.set(node, runtime.clock.monotonicMs() + LEAVING_MS_MAX)
     wake()
     const moving: GroupId[] = []
@@ -49,10 +60,12 @@ export class LeavingNodes {
         // The partition map changes before the Raft membership does, so also ask the partition's leader whether the
         // node is still a voter. Without a response, assume that it is.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) {
-          const areTargetsUp = partition.members.every(
-            (member) => member === node || this.#isReachable(member),
+          const down = partition.members.filter(
+            (member) => member !== node && isDown(runtime, system.raft, member),
           )
-          if (voters !== undefined && areTargetsUp) moving.push(partition.id)
+          const isTargetDown = down.some((member) => !voters?.some((voter) => voter.node === member))
+          const hasMajority = voters !== undefined && 2 * down.length < partition.members.length
+          if (hasMajority && !isTargetDown) moving.push(partition.id)
           else stalled.push(partition.id)
         }
         if (--missing === 0) reply(describeProblem(node, moving, stalled))
@@ -67,7 +80,9 @@ export class LeavingNodes {
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     const partitions = [...this.#dependencies.all()]
     if (partitions.length === 0) return reply([])
-    const remains = (voter: number): boolean => voter !== node && this.#isReachable(voter)
+    const { self, runtime } = this.#dependencies
+    const remains = (voter: number): boolean =>
+      voter !== node && (voter === self || runtime.network.isReachable(endpoint(voter)))
     const stranded = new Set<string>()
     let missing = partitions.length
     for (const { keyspace, partition } of partitions) {
@@ -77,11 +92,6 @@ export class LeavingNodes {
       })
     }
   }
-
-  #isReachable(node: number): boolean {
-    const { self, runtime } = this.#dependencies
-    return node === self || runtime.network.isReachable(endpoint(node))
-  }
 }
 
 function describeProblem(
@@ -90,7 +100,7 @@ function describeProblem(
   stalled: readonly GroupId[],
 ): string | undefined {
   if (stalled.length > 0)
-    return `node ${node} still holds partitions ${listed(stalled)}, which have no leader or have a node that is down: start their nodes, or ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
+    return `node ${node} still holds partitions ${listed(stalled)}, which have no leader or wait for a node that is down: start the nodes that dure member list shows as down, or ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
   if (moving.length === 0) return undefined
   return `node ${node} ${STILL_HANDING_OVER} (partitions ${listed(moving)}) and is not removed yet: ask again in a moment`
 }

@@ -244,6 +244,10 @@ export class Partitions {
     this.#leavingNodes.ask(node, reply)
   }
 
+  cancelLeaving(node: NodeId): void {
+    this.#leavingNodes.cancel(node)
+  }
+
   /** Reports the keyspaces that a forced removal of `node` would leave unavailable; see `LeavingNodes.strandedBy`. */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     this.#leavingNodes.strandedBy(node, reply)
