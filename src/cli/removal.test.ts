@@ -20,6 +20,7 @@ function removeAfter(...errors: DureError[]) {
 
 test('a removal continues when an attempt happens to end with a transient error', async () => {
   expect(await removeAfter(transfer)).toBe(removal)
+  expect(await removeAfter(later('the cluster is electing a leader, or has lost its majority'))).toBe(removal)
   expect(await removeAfter(moving, timeout, moving, moving, moving, timeout, transfer)).toBe(removal)
 })
 

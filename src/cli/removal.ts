@@ -1,4 +1,4 @@
-import { namesLostMajority } from '../cluster/wire/lost-majority.ts'
+import { CLUSTER_LOST_MAJORITY } from '../cluster/wire/lost-majority.ts'
 import { DureError } from '../foundation/errors.ts'
 import {
   describeLoss,
@@ -57,7 +57,7 @@ export async function whileCopying<Result>(
       hasStarted ||= stalls === 0
       if (stalls === STALLS_MAX || error.retryAfterMs === OPERATOR_NEEDED_MS) throw error
       // The cluster has not recorded that the node was up. If it died now, a retry would accept the loss of its data.
-      if (!hasStarted && namesLostMajority(error.message)) throw error
+      if (!hasStarted && error.message.includes(CLUSTER_LOST_MAJORITY)) throw error
     }
     context.shell.interrupted.throwIfAborted()
   }

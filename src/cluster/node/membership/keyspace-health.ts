@@ -10,6 +10,7 @@ import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { majoritySize } from '../../../protocols/raft/quorum/majority.ts'
 import { endpoint, type Network } from '../../../runtime/network.ts'
+import { CLUSTER_LOST_MAJORITY } from '../../wire/lost-majority.ts'
 import type { NodeStatus } from '../../wire/node-status.ts'
 import type { Group } from '../group/group.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
@@ -44,7 +45,7 @@ export class KeyspaceHealth {
       (node) => node === raft.id || (network.isReachable(endpoint(node)) && !silent.includes(node)),
     )
     if (this.#voters.length > 0 && !this.#hasMajority(this.#voters)) {
-      this.#clusterOutage = `the cluster has lost its majority, or this node is cut off from it (${this.#describe(this.#voters)})`
+      this.#clusterOutage = `${CLUSTER_LOST_MAJORITY}, or this node is cut off from it (${this.#describe(this.#voters)})`
     } else if (!hasLeader) this.#clusterOutage = 'the cluster is electing a leader, or has lost its majority'
   }
 
