@@ -170,7 +170,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
       )
     }
     const broken = await prove(blocks[0]!.code!)
-    expect(broken.stdout, broken.stderr).toMatch(/^invalid {2}Key \d is not linearizable/)
+    expect(broken.stdout, broken.stderr).toMatch(/^invalid {2}Key \d+ is not linearizable/)
     expect(broken.code).toBe(1)
     const mended = await prove(blocks[2]!.code!)
     expect(mended.stdout, mended.stderr).toMatch(/^valid {4}The history is linearizable\./)
