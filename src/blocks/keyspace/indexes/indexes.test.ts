@@ -310,6 +310,24 @@ test('a write names the indexes after the keyspace was created again as another 
   await expect(stale.put('c', { n: 3 })).rejects.toThrow('cannot write a row and its index entries')
 })
 
+test('a slow read of a built index does not blame its build', async () => {
+  const { dure, items } = await setUp()
+  await items.index('n').ready()
+  let nowMs = 0
+  const range: KeyValueStore['range'] = (...args) => {
+    nowMs += 6_000
+    return dure.store.range(...args)
+  }
+  const slow = clientWith(
+    dure,
+    { range },
+    { ...nodeTime, clock: { ...nodeTime.clock, monotonicMs: () => nowMs } },
+  )
+  await expect(slow.keyspace<Item>('items', { indexes }).index('n').list()).rejects.toThrow(
+    'the store was too slow',
+  )
+})
+
 test('a timeout of a read or a removal names the keyspace', async () => {
   const { dure } = await setUp()
   const timeOut = () => Promise.reject(new DureError('timeout', 'the node did not respond in time'))

@@ -241,9 +241,11 @@ export class KeyspaceIndex<Value, By = IndexValue> {
   async #readyCatalog(call: IndexCall): Promise<Catalog> {
     const { where } = this.#set.space
     const { name } = this.#index
+    const { obstacle } = call
     call.obstacle = `the index ${name} may still be building; wait for it with index('${name}').ready()`
     // Wait at most 80% of the remaining time for the build, and leave the rest for the read itself.
     const catalog = await this.#set.loadBuilt([this.#index], call.leftMs * 0.8, call)
+    call.obstacle = obstacle
     if (catalog.isReady(this.#index)) return catalog
     if (catalog.unknown.includes(name)) throw outdatedError(this.#set.space, catalog, this.#index, 'read it')
     throw new DureError(
