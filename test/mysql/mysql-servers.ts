@@ -91,8 +91,11 @@ export class MysqlServers {
   async #start(node: number): Promise<void> {
     const mysqld = join(process.env.MYSQL!, 'mysqld')
     const data = join(this.#directory, String(node))
+    // A server that starts deletes all temporary tables in its `tmpdir`.
+    const temporary = mkdtempSync(`${data}-tmp-`)
+    chownToNobody(temporary)
     const common = [
-      ...['--no-defaults', `--datadir=${data}`],
+      ...['--no-defaults', `--datadir=${data}`, `--tmpdir=${temporary}`],
       ...['--innodb-buffer-pool-size=16M', '--innodb-redo-log-capacity=8M', '--performance-schema=OFF'],
     ]
     await promisify(execFile)(...asNobody(mysqld, [...common, '--initialize-insecure']))

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { DureError } from '../../../foundation/errors.ts'
 import { asNobody, chownToNobody } from '../../../runtime/node/programs/as-nobody.ts'
@@ -92,7 +92,7 @@ export class TestMariadb implements AsyncDisposable {
       const [first, ...others] = servers.#servers.map(({ data }) => data) as [string, ...string[]]
       const options = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve']
       const log = '--innodb-log-file-size=8M'
-      await run(asNobody(install, ['--no-defaults', `--datadir=${first}`, ...options, log]))
+      await run(asNobody(install, [...directoryOptions(first), ...options, log]))
       // The first server has never run, so a plain copy of its data directory is a consistent backup.
       for (const data of others) await run(asNobody('cp', ['-r', first, data]))
       for (const node of servers.nodes) await servers.start(node)
@@ -118,7 +118,7 @@ export class TestMariadb implements AsyncDisposable {
       chownToNobody(place)
       const data = join(place, 'data')
       const [file, args] = asNobody(server, [
-        ...['--no-defaults', `--datadir=${data}`, `--socket=${join(place, 'socket')}`],
+        ...[...directoryOptions(data), `--socket=${join(place, 'socket')}`],
         ...[`--port=${port}`, '--bind-address=127.0.0.1', '--skip-name-resolve', `--init-file=${users}`],
         ...[`--server-id=${index + 1}`, '--log-bin=bin', '--log-slave-updates', '--gtid-strict-mode=1'],
         ...['--innodb-buffer-pool-size=16M', '--innodb-log-file-size=8M', '--slave-net-timeout=5'],
@@ -259,4 +259,9 @@ function program(name: string): string {
     'unsupported',
     `${name} was not found in ${MARIADB ?? 'PATH'}: apt-get install mariadb-server-core mariadb-client-core, or name the directory of the programs in MARIADB`,
   )
+}
+
+/** Each server needs its own `tmpdir`, because MariaDB deletes all temporary tables in it when it starts. */
+function directoryOptions(data: string): string[] {
+  return ['--no-defaults', `--datadir=${data}`, `--tmpdir=${dirname(data)}`]
 }
