@@ -1,4 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { createSocket, type Socket } from 'node:dgram'
+import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -19,23 +21,34 @@ const ENVIRONMENT = {
 export class TestCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'dure-cli-'))
   readonly basePort: number
+  #reservation: Socket | undefined
   #up: ChildProcess | undefined
   #messages = ''
 
-  private constructor(basePort: number) {
-    this.basePort = basePort
+  private constructor(reservation: Socket) {
+    this.#reservation = reservation
+    this.basePort = reservation.address().port
   }
 
-  /** Creates a test cluster with free ports. */
+  /**
+   * Creates a test cluster with free ports. It binds the base port for UDP, so that no parallel test takes these ports
+   * while the nodes are stopped.
+   */
   static async create(): Promise<TestCluster> {
     for (;;) {
       // Choose a base port below the operating system's range of ephemeral ports.
       const basePort = 12_000 + 200 * Math.floor(Math.random() * 90)
-      const isFree = await requireFreePorts(addressesOf(layoutOf(5, basePort))).then(
-        () => true,
-        () => false,
-      )
-      if (isFree) return new TestCluster(basePort)
+      const reservation = createSocket('udp4').unref()
+      try {
+        const bound = once(reservation, 'listening')
+        reservation.bind({ port: basePort, address: '127.0.0.1', exclusive: true })
+        await bound
+        await requireFreePorts(addressesOf(layoutOf(5, basePort)))
+        return new TestCluster(reservation)
+      } catch {
+        // The ports are reserved or in use, so try others.
+        reservation.close()
+      }
     }
   }
 
@@ -105,6 +118,8 @@ export class TestCluster {
 
   async dispose(): Promise<void> {
     await this.stop()
+    this.#reservation?.close()
+    this.#reservation = undefined
     removeSync(this.directory)
   }
 
