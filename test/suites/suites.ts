@@ -20,6 +20,9 @@ export interface Suite {
   readonly isBackground?: boolean
 }
 
+/** For files that run several clusters at once: with more of them, calls time out for lack of processor time. */
+const ONE_FILE_PER_CORE = '--maxWorkers=100%'
+
 /**
  * Tests of whole programs. They start many processes, run the compiler or need more than Node,
  * so `npm test` leaves them out unless they are named.
@@ -60,6 +63,7 @@ const programSuites: readonly Suite[] = [
       'test/examples/travel.test.ts',
     ],
     env: { DURE_KILL_ROUNDS: '4', DURE_SHOP_CHAOS: '30' },
+    options: [ONE_FILE_PER_CORE],
   },
   {
     name: 'programs',
@@ -90,6 +94,7 @@ const programSuites: readonly Suite[] = [
       'test/promises',
       'test/proof/operations-page.test.ts',
     ],
+    options: [ONE_FILE_PER_CORE],
   },
 ]
 

@@ -10,8 +10,8 @@ import { unpackDirectory } from '../packed-directory.ts'
 import { releasesWithBlocks } from '../release/release.ts'
 import { finishWork } from './finish-work.ts'
 
-// Each test waits for the killed writer's lease to expire.
-describe.concurrent.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
+// Not concurrent: together these tests saturate the event loop, and calls time out on a busy machine.
+describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
   let directory: string
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
