@@ -11,6 +11,7 @@ import { requireFreePorts } from '../cluster/free-ports.ts'
 import { type Ran, runInProcess } from './run-in-process.ts'
 
 const MAIN = join(import.meta.dirname, '../main.ts')
+const PORT_ATTEMPTS_MAX = 100
 const ENVIRONMENT = {
   ...process.env,
   NO_COLOR: '1',
@@ -35,7 +36,7 @@ export class TestCluster {
    * while the nodes are stopped.
    */
   static async create(): Promise<TestCluster> {
-    for (;;) {
+    for (let attempt = 1; ; attempt++) {
       // Choose a base port below the operating system's range of ephemeral ports.
       const basePort = 12_000 + 200 * Math.floor(Math.random() * 90)
       const reservation = createSocket('udp4').unref()
@@ -45,9 +46,11 @@ export class TestCluster {
         await bound
         await requireFreePorts(addressesOf(layoutOf(5, basePort)))
         return new TestCluster(reservation)
-      } catch {
+      } catch (cause) {
         // The ports are reserved or in use, so try others.
         reservation.close()
+        if (attempt === PORT_ATTEMPTS_MAX)
+          throw new Error(`found no free base port on 127.0.0.1 in ${attempt} attempts`, { cause })
       }
     }
   }
