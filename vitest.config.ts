@@ -44,6 +44,7 @@ export default defineConfig({
     // Two for each core, because many tests wait for disks, timers and processes.
     maxWorkers: 2 * availableParallelism(),
     setupFiles: [
+      'bin/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
       'test/programs/quiet-logger.ts',
     ],

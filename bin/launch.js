@@ -34,7 +34,16 @@ export async function launch(script, args, { startsOften = false } = {}) {
   ensureInstalled()
   ensurePagesBuilt()
   if (startsOften) await keepCompiledCode()
+  await importSources()
   await run(script, args)
+}
+
+/** Makes 'dure' resolve to the sources, in this process and in those that it starts. */
+async function importSources() {
+  const hook = new URL('./import-sources.js', import.meta.url).href
+  const options = process.env.NODE_OPTIONS ?? ''
+  if (!options.includes(hook)) process.env.NODE_OPTIONS = `${options} --import=${hook}`.trim()
+  await import(hook)
 }
 
 /** Bundles the browser pages if a source has changed. Ends the process with a message when that fails. */
