@@ -15,6 +15,7 @@ test('a failure after the settings were stored has an unknown outcome', async ()
   let isStored = false
   const store = {
     guarantees: { leaderless: true },
+    getMany: async (keys: Uint8Array[]) => keys.map(() => ({ exists: false })),
     async get() {
       if (isStored) throw new DureError('not-leader', 'no leader is known. Nothing was changed')
       return { exists: false }

@@ -206,6 +206,8 @@ export async function createKeyspace(
   if (store.guarantees[copy === 'consensus' ? 'partitions' : 'leaderless'] !== true)
     throw unsupportedError(copy)
   const value = settings.copy === 'consensus' ? encodeSplit(settings) : encodeSettings(settings)
+  if (await isAlreadyCreated(store, name, { copy, value }, options))
+    return warnOfUnderReplication(context, name, settings, options)
   await refuseDuringRemoval(store, name, options)
   if (!(await existsWithSettings(store, name, value, options)))
     await writeSettings(store, name, value, options)
@@ -233,7 +235,36 @@ export async function createKeyspace(
     }
     await sleep(runtime, POLL_MS)
   }
-  const weakened = await underReplicationOf(store, name, settings, options).catch(explain)
+  return warnOfUnderReplication(context, name, settings, options).catch(explain)
+}
+
+/**
+ * Whether one node knows the keyspace with the encoded settings `value`, and with its partitions or its primary. This
+ * needs no majority, so a service can start during a network partition. The node may lag, but it cannot have missed a
+ * completed deletion, which waits for every member.
+ */
+async function isAlreadyCreated(
+  store: KeyValueStore,
+  name: string,
+  { copy, value }: { readonly copy: AnyKeyspaceSettings['copy']; readonly value: Uint8Array },
+  options: CallOptions,
+): Promise<boolean> {
+  const assignmentKeys = { quorum: [], consensus: [partitionsKey(name)], primary: [placementKey(name)] }[copy]
+  const keys = [settingsKey(name), removalKey(name), ...assignmentKeys]
+  const [settings, removal, assignment] = await store.getMany(keys, { ...options, consistency: 'eventual' })
+  if (!settings?.exists || !equalBytes(settings.value, value) || removal?.exists) return false
+  if (copy === 'quorum') return true
+  if (!assignment?.exists) return false
+  return copy === 'consensus' || decodePlacement(assignment.value).primary !== 0
+}
+
+async function warnOfUnderReplication(
+  context: BlockContext,
+  name: string,
+  settings: AnyKeyspaceSettings,
+  options: CallOptions,
+): Promise<WeakenedKeyspace | undefined> {
+  const weakened = await underReplicationOf(context.store, name, settings, options)
   if (weakened !== undefined) {
     const { keyspace, replicas, warning } = weakened
     logOf(context).warn({ event: 'too-few-replicas', where: `keyspace ${keyspace}`, replicas }, warning)
