@@ -1,4 +1,4 @@
-import type { Dure, Keyspace, Tx } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace, Tx } from 'dure'
 
 export interface Transfer {
   /** Idempotency key chosen by the sender: the money moves once, however often the request arrives. */

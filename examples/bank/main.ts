@@ -5,10 +5,10 @@
  */
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
-import { open } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { openAt } from '../shop/store.ts'
+import { open } from 'dure'
 import { Bank, ways } from './bank.ts'
 import { bankService } from './service.ts'
+import { openAt } from './store.ts'
 
 const { values } = parseArgs({
   options: {

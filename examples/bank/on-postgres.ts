@@ -1,5 +1,5 @@
-import { type ClusterUnderTest, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
-import { openAt } from '../shop/store.ts'
+import { type ClusterUnderTest, testPostgres } from 'dure/testing'
+import { openAt } from './store.ts'
 
 /** One PostgreSQL server, behind the cluster interface that `prove.ts` injects faults into. */
 export async function onPostgres() {

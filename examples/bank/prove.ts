@@ -2,19 +2,14 @@
  * Kills, pauses and partitions a bank's nodes and processes during transfers, and then checks the balances: `node
  * bin/run.js examples/bank/prove.ts --way transact --seconds 30`. `--postgres` uses PostgreSQL instead of the nodes.
  */
+
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import {
-  type ClusterUnderTest,
-  childProcesses,
-  mix,
-  repeat,
-  testCluster,
-  testService,
-} from '../../src/entries/testing.ts' // 'dure/testing'
-import { checkBank } from '../../src/entries/verify.ts' // 'dure/verify'
-import { freePorts } from '../../src/proof/clusters/free-ports.ts' // or the npm package get-port
+import { type ClusterUnderTest, childProcesses, mix, repeat, testCluster, testService } from 'dure/testing'
+import { checkBank } from 'dure/verify'
 import type { Account, Receipt, Transfer } from './bank.ts'
 import { onPostgres } from './on-postgres.ts'
 
@@ -157,4 +152,12 @@ function together(nodes: ClusterUnderTest, services: ClusterUnderTest): ClusterU
     resume: (name) => homeOf(name).resume(name),
     cut: (cuts) => nodes.cut(cuts.filter(({ from, to }) => homeOf(from) === nodes && homeOf(to) === nodes)),
   }
+}
+
+async function freePorts(count: number): Promise<number[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const found = servers.map((server) => (server.address() as AddressInfo).port)
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return found
 }

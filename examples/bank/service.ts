@@ -1,7 +1,7 @@
 import type { Hono } from 'hono'
 import { z } from 'zod'
-import { bodyOf, name, newApp } from '../serve/http.ts'
 import type { Bank, Transfer } from './bank.ts'
+import { bodyOf, name, newApp } from './http.ts'
 
 /** Bounded, so that sums stay exact. */
 const money = z.int().nonnegative().max(1_000_000_000_000)

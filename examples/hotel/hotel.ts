@@ -1,4 +1,4 @@
-import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from 'dure'
 
 /** How bookings are replicated: through a primary, or with the given write and read quorums. */
 export type Way = 'primary' | { readonly write: number; readonly read: number }

@@ -1,5 +1,5 @@
 /** Sells the same rooms in ten kinds of keyspace, and counts double bookings: `node bin/run.js examples/hotel/main.ts`. */
-import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from 'dure/testing'
 import { Hotel, ways } from './hotel.ts'
 import { rush } from './rush.ts'
 

@@ -1,4 +1,4 @@
-import { type Model, refused } from '../../src/entries/verify.ts' // 'dure/verify' in a project of your own
+import { type Model, refused } from 'dure/verify'
 
 /** A booking, or, without a guest, a query for the room's guest. */
 export interface Asked {

@@ -1,4 +1,4 @@
-import { checkLinearizable, HistoryRecorder } from '../../src/entries/verify.ts' // 'dure/verify' in a project of your own
+import { checkLinearizable, HistoryRecorder } from 'dure/verify'
 import type { Hotel } from './hotel.ts'
 import { type Asked, oneDesk, type Told } from './one-desk.ts'
 

@@ -1,9 +1,8 @@
+import type { Dure } from 'dure'
 import type { Hono } from 'hono'
 import { z } from 'zod'
-import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { bodyOf, name, newApp } from '../serve/http.ts'
-import { NotFound } from '../serve/not-found.ts'
 import { Hotel, ways } from './hotel.ts'
+import { bodyOf, name, newApp } from './http.ts'
 
 const booking = z.strictObject({ guest: name })
 
@@ -23,7 +22,7 @@ export async function hotelService(dure: Dure): Promise<Hono> {
     desk.get('/rooms/:room', async (context) => {
       const { room } = context.req.param()
       const guest = await hotel.guestIn(room)
-      if (guest === undefined) throw new NotFound(`room ${room} has no booking`)
+      if (guest === undefined) return context.json({ error: `room ${room} has no booking` }, 404)
       return context.json({ guest })
     })
   }

@@ -1,8 +1,8 @@
 /** Trains a model through a crash, and serves it through a network partition: `npm run example:ml`. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { DureError } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing'
+import { DureError } from 'dure'
+import { testCluster } from 'dure/testing'
 import { currentCustomers, trainingSet } from './dataset.ts'
 import { ExperimentLog } from './experiment-log.ts'
 import { Model } from './model.ts'

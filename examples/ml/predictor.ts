@@ -1,6 +1,6 @@
-import type { Cache, Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { NotFound } from '../serve/not-found.ts'
+import type { Cache, Dure, Keyspace } from 'dure'
 import type { Customer, Features } from './dataset.ts'
+import { NotFound } from './errors.ts'
 import type { Model } from './model.ts'
 import { Registry } from './registry.ts'
 import { loadModel, MODEL } from './training.ts'

@@ -1,5 +1,5 @@
-import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { NotFound } from '../serve/not-found.ts'
+import type { Dure, Keyspace } from 'dure'
+import { NotFound } from './errors.ts'
 
 interface Model {
   /** The blob key of each version's weights, starting with version 1. */

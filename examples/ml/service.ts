@@ -1,8 +1,8 @@
+import type { Dure } from 'dure'
 import type { Hono } from 'hono'
 import { z } from 'zod'
-import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { bodyOf, name, newApp } from '../serve/http.ts'
 import { ExperimentLog } from './experiment-log.ts'
+import { bodyOf, name, newApp } from './http.ts'
 import { Predictor } from './predictor.ts'
 import { Registry } from './registry.ts'
 import { MODEL, openTraining } from './training.ts'

@@ -1,6 +1,6 @@
 /** A worker of the training workflow, which `main.ts` runs in a process of its own. */
 import { once } from 'node:events'
-import { open } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import { open } from 'dure'
 import { openTraining } from './training.ts'
 
 const [name, addresses, fatalEpoch] = process.argv.slice(2)

@@ -1,6 +1,6 @@
-import type { Blobs, Dure, Saga } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import { NotFound } from '../serve/not-found.ts'
+import type { Blobs, Dure, Saga } from 'dure'
 import { testSet, trainingSet } from './dataset.ts'
+import { NotFound } from './errors.ts'
 import { ExperimentLog } from './experiment-log.ts'
 import { Model } from './model.ts'
 import { Registry } from './registry.ts'

@@ -1,8 +1,9 @@
 /** The TypeScript side: it enqueues top-ups, spends from balances, and serves the HTTP API to the Python workers. */
+
+import type { Dure } from 'dure'
+import { adminApp } from 'dure/hono'
 import { Hono } from 'hono'
 import { bearerAuth } from 'hono/bearer-auth'
-import { adminApp } from '../../src/entries/hono.ts' // 'dure/hono'
-import type { Dure } from '../../src/entries/index.ts' // 'dure'
 
 export function accountService(dure: Dure, workerToken: string) {
   const topUps = dure.queue<{ customer: string; amount: number }, { worker: string }>('top-ups')

@@ -1,10 +1,10 @@
 /** What every process opens: a logger, and one PostgreSQL pool that drizzle and Dure share. */
 import { drizzle } from 'drizzle-orm/node-postgres'
+import { open } from 'dure'
+import { postgres } from 'dure/engines/postgres'
 import pg from 'pg'
 import { pino } from 'pino'
 import { z } from 'zod'
-import { open } from '../../src/entries/index.ts' // 'dure'
-import { postgres } from '../../src/entries/postgres.ts' // 'dure/engines/postgres'
 
 export const env = z
   .object({

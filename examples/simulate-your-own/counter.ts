@@ -1,4 +1,4 @@
-import type { DiskFile, Endpoint, Runtime } from '../../src/entries/sim.ts'
+import type { DiskFile, Endpoint, Runtime } from 'dure/sim'
 
 interface Request {
   readonly id: number

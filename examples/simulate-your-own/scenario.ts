@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { type SimulatedRun, type SimulateOptions, simulate } from '../../src/entries/sim.ts'
+import { type SimulatedRun, type SimulateOptions, simulate } from 'dure/sim'
 import { CounterClient, CounterServer } from './counter.ts'
 
 /** The counter includes every acknowledged increment, and none that was not requested. */

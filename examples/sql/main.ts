@@ -2,13 +2,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { open } from 'dure'
+import { sessions } from 'dure/hono'
 import { Kysely, sql } from 'kysely'
-import { sessions } from '../../src/entries/hono.ts' // 'dure/hono'
-import { open } from '../../src/entries/index.ts' // 'dure'
-import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { runDure } from '../shop/processes.ts'
 import { CUSTOMERS, missing } from './customer.ts'
+import { runDure } from './run-dure.ts'
 import { onMariadb, onPostgres } from './servers.ts'
 import { showShards } from './shards.ts'
 import { shop, tables } from './shop.ts'
@@ -29,9 +29,13 @@ const pools = servers.urls.map((url) => bare(url))
 const [writes, ...replicas] = pools.map(({ dialect }) => dialect)
 for (const text of tables) await sql.raw(text).execute(new Kysely({ dialect: writes! }))
 for (const dialect of replicas) {
-  await waitFor('the tables on a replica', 30_000, () =>
-    sql`select * from orders`.execute(new Kysely({ dialect })),
-  )
+  const replica = new Kysely({ dialect })
+  const findTable = sql`select 1 from information_schema.tables where table_name = 'orders'`
+  const deadline = Date.now() + 30_000
+  while ((await findTable.execute(replica)).rows.length === 0) {
+    if (Date.now() > deadline) throw new Error('the table orders did not reach a replica within 30 seconds')
+    await sleep(20)
+  }
 }
 
 say(

@@ -1,9 +1,10 @@
 /** Everything that differs between PostgreSQL and MariaDB. */
+
+import type { Dure, MergeOptions, ShardTables } from 'dure'
+import { testMariadb, testPostgres } from 'dure/testing'
 import { type Dialect, MysqlDialect, PostgresDialect } from 'kysely'
 import mysql2 from 'mysql2'
 import pg from 'pg'
-import type { Dure, MergeOptions, ShardTables } from '../../src/entries/index.ts' // 'dure'
-import { testMariadb, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 
 /** The part of the shard API that the example uses, with a kysely dialect in place of each pool. */
 export interface Shards extends AsyncDisposable {

@@ -1,6 +1,6 @@
+import type { Dure } from 'dure'
+import { sessions } from 'dure/hono'
 import { Kysely, sql } from 'kysely'
-import { sessions } from '../../src/entries/hono.ts' // 'dure/hono'
-import type { Dure } from '../../src/entries/index.ts' // 'dure'
 import { CUSTOMERS, missing } from './customer.ts'
 import type { Shards } from './servers.ts'
 import { shop, tables } from './shop.ts'

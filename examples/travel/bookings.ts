@@ -1,5 +1,5 @@
+import type { Dure } from 'dure'
 import { Hono } from 'hono'
-import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import type { Trip } from './trip.ts'
 
 interface Booking {

@@ -1,10 +1,10 @@
 /** Books trips while services crash: `npm run example:travel`. */
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { testCluster, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
-import { runDure, ServiceProcess } from '../shop/processes.ts'
-import { flagsOf, openAt } from '../shop/store.ts'
+import { testCluster, testPostgres } from 'dure/testing'
+import { runDure } from './run-dure.ts'
+import { ServiceProcess } from './service-process.ts'
+import { flagsOf, openAt } from './store.ts'
 import { tripOf } from './trip.ts'
 import { topicOf, tripTopics } from './trip-by-events.ts'
 
@@ -25,8 +25,7 @@ say(
 
 await using store = values.postgres ? await testPostgres() : await testCluster({ nodes: 1 })
 const connect = 'urls' in store ? store.urls : store.addresses
-const program = join(import.meta.dirname, 'service.ts')
-const processOf = (name: string) => new ServiceProcess(name, connect, program)
+const processOf = (name: string) => new ServiceProcess(name, connect)
 await using hotel = processOf('hotel')
 await using airline = processOf('airline')
 await using bank = processOf('bank')
@@ -47,9 +46,7 @@ const show = (guest: string) => type('saga', 'show', `trip/${guest}`)
 
 /** Lists the guests who have a booking at each of the three services. */
 async function guests(): Promise<string> {
-  const all = await Promise.all(
-    [hotel, airline, bank].map((service) => service.ask<string[]>('GET', '/guests')),
-  )
+  const all = await Promise.all([hotel, airline, bank].map((service) => service.guests()))
   return ['hotel', 'airline', 'bank'].map((name, i) => `${name}: ${all[i]!.join(', ')}`).join(' · ')
 }
 

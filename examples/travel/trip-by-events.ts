@@ -1,4 +1,4 @@
-import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import type { Dure } from 'dure'
 import { bookingsOf, refusalOf } from './bookings.ts'
 import type { Trip } from './trip.ts'
 

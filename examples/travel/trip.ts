@@ -1,4 +1,4 @@
-import type { Dure, Saga, Step } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import type { Dure, Saga, Step } from 'dure'
 
 export interface Trip {
   readonly guest: string

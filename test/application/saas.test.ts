@@ -70,7 +70,7 @@ afterEach(() => vi.unstubAllGlobals())
 async function compile(program: string): Promise<(dure: TestDure, world: World) => unknown> {
   await using bundle = await rolldown({
     input: join(EXAMPLE, program),
-    external: (id) => /^(@?hono|zod|drizzle-orm|node:)|connections\.ts$|schema\.ts$|src\/entries/.test(id),
+    external: (id) => /^(dure|@?hono|zod|drizzle-orm|node:)|connections\.ts$|schema\.ts$/.test(id),
     plugins: [
       { name: 'no top-level await', transform: (code) => code.replace(/^await /m, 'export const ready = ') },
     ],

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { ServiceProcess } from '../../examples/shop/processes.ts'
-import { openAt } from '../../examples/shop/store.ts'
+import { ServiceProcess } from '../../examples/travel/service-process.ts'
+import { openAt } from '../../examples/travel/store.ts'
 import { tripOf } from '../../examples/travel/trip.ts'
 import { testCluster } from '../../src/entries/testing.ts'
 
@@ -24,7 +24,7 @@ test('trips stay whole while every process is killed under load', { timeout: 600
   await using cluster = await testCluster({ nodes: 1 })
   await using stack = new AsyncDisposableStack()
   const services = ['agency', 'hotel', 'airline', 'bank'].map((name) =>
-    stack.use(new ServiceProcess(name, cluster.addresses, join(main, '../service.ts'))),
+    stack.use(new ServiceProcess(name, cluster.addresses)),
   )
   await Promise.all(services.map((service) => service.start()))
   await using dure = await openAt(cluster.addresses)
@@ -46,6 +46,5 @@ test('trips stay whole while every process is killed under load', { timeout: 600
   expect(outcomes.filter((text) => !text.includes('the card has no money'))).toEqual(
     paying.map((guest) => `a room for ${guest}, a seat for ${guest}`),
   )
-  for (const service of services.slice(1))
-    expect(await service.ask('GET', '/guests')).toEqual(paying.toSorted())
+  for (const service of services.slice(1)) expect(await service.guests()).toEqual(paying.toSorted())
 })

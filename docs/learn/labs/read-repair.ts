@@ -1,5 +1,5 @@
 /** Shows read repair without anti-entropy, on a simulated cluster: `node bin/run.js docs/learn/labs/read-repair.ts`. */
-import { testCluster } from '../../../src/entries/testing.ts' // 'dure/testing'
+import { testCluster } from 'dure/testing'
 
 /** Node 5 holds a replica of `alice` and misses a write. Returns the value that it has afterwards. */
 async function valueOnNode5({ quorumRead }: { readonly quorumRead: boolean }): Promise<string | undefined> {

@@ -1,10 +1,10 @@
 /** A long job that reports its progress, can be cancelled, and resumes on another worker. */
 import { and, eq, gt } from 'drizzle-orm'
+import { DureError } from 'dure'
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { streamSSE } from 'hono/streaming'
 import { z } from 'zod'
-import { DureError } from '../../../src/entries/index.ts' // 'dure'
 import { db, dure, logger } from '../connections.ts'
 import { callProvider } from '../providers.ts'
 import { type Authenticated, documents } from '../schema.ts'

@@ -1,7 +1,8 @@
 /** A payment that a client can safely retry with the same Idempotency-Key header. */
+
+import { idempotent } from 'dure/hono'
 import { Hono } from 'hono'
 import { z } from 'zod'
-import { idempotent } from '../../../src/entries/hono.ts' // 'dure/hono'
 import { dure } from '../connections.ts'
 import { callProvider } from '../providers.ts'
 import type { Authenticated } from '../schema.ts'

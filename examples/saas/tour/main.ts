@@ -1,7 +1,7 @@
 /** `npm run example:saas`: starts PostgreSQL, the API and two workers, runs the tour, and stops them. */
 import { readFile } from 'node:fs/promises'
+import { testPostgres } from 'dure/testing'
 import pg from 'pg'
-import { testPostgres } from '../../../src/entries/testing.ts' // 'dure/testing'
 import { AppProcess } from './app-process.ts'
 import { OutsideWorld } from './outside-world.ts'
 import { runTour } from './scenes.ts'

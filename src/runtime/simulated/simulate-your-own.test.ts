@@ -21,7 +21,6 @@ describe('the page about simulating your own service', () => {
     const code = ['counter.ts', 'scenario.ts']
       .map((name) => readFileSync(join(root, 'examples/simulate-your-own', name), 'utf8'))
       .join('\n')
-      .replaceAll("'../../src/entries/sim.ts'", "'dure/sim'")
     const simulated = page.slice(0, page.indexOf('## 6.'))
     const blocks = [...simulated.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, block]) => block!.trim())
     const shown = blocks.filter((block) => block.includes('\n'))

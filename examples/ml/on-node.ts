@@ -1,0 +1,19 @@
+import type { TestCluster } from 'dure/testing'
+import type { Hono } from 'hono'
+import { mlService } from './service.ts'
+
+/** The service on one node of a test cluster, with two extra routes that isolate the node and heal the network. */
+export async function serviceOnNode(cluster: TestCluster, node: number): Promise<Hono> {
+  const app = await mlService(await cluster.open({ node }))
+  app.post('/network/cut', async (context) => {
+    const others = cluster.nodes.filter((each) => each !== node)
+    await cluster.partition([[node], others])
+    await cluster.leader({ among: others })
+    return context.body(null, 204)
+  })
+  app.post('/network/heal', async (context) => {
+    await cluster.heal()
+    return context.body(null, 204)
+  })
+  return app
+}

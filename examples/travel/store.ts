@@ -1,0 +1,26 @@
+import { type Dure, open } from 'dure'
+import { postgres } from 'dure/engines/postgres'
+
+/** The store's location: cluster addresses, or a PostgreSQL URL. */
+type StoreAddress = readonly string[]
+
+const isPostgres = (address: StoreAddress): boolean => /^postgres(ql)?:/.test(address[0] ?? '')
+
+/**
+ * Logs one line per entry, so that stack traces do not clutter the demo. An application would pass pino, or keep the
+ * default.
+ */
+const logLine = (_fields: unknown, message: string): void => console.error(`   log: ${message}`)
+const logger = { warn: logLine, error: logLine }
+
+export const openAt = (address: StoreAddress): Promise<Dure> =>
+  open({
+    ...(isPostgres(address) ? { engine: postgres({ url: address[0]! }) } : { connect: address }),
+    logger,
+  })
+
+/** The command-line flags that select this store. */
+export const flagsOf = (address: StoreAddress): readonly string[] => [
+  isPostgres(address) ? '--postgres' : '--connect',
+  address.join(','),
+]
