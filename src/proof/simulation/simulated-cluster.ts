@@ -59,6 +59,8 @@ export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'stor
   readonly firstProtocolVersion?: number | undefined
   /** Wraps a node's runtime, to count or delay its messages. */
   readonly wrapRuntime?: (runtime: Runtime, id: NodeId) => Runtime
+  /** Creates hooks for each start of a node. They do not replace the hooks of the invariants. */
+  readonly observe?: (runtime: Runtime, node: SimulatedNode) => NodeObserver
 }
 
 /** The nodes of a simulated cluster, watched by invariants. */
@@ -175,7 +177,7 @@ export class SimulatedCluster {
         }
         if (error !== undefined) this.#refused(simulated, error, runtime)
       },
-      this.#observer(simulated.id),
+      { ...this.#plan.observe?.(runtime, simulated), ...this.#observer(simulated.id) },
     )
   }
 

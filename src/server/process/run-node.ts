@@ -25,6 +25,7 @@ import { AuditLog } from '../audit/audit-log.ts'
 import { controlFaults } from '../faults/control-faults.ts'
 import { onFaultyDisk } from '../faults/faulty-disk.ts'
 import { Links } from '../links/links.ts'
+import { ElectionLog } from '../log/election-log.ts'
 import type { Log } from '../log/log.ts'
 import { commitMetrics } from '../metrics/commit-metrics.ts'
 import { keyspaceMetrics, primaryMetrics } from '../metrics/keyspace-metrics.ts'
@@ -84,11 +85,18 @@ export async function runNode(
     abort: die,
   })
   let node: EmbeddedNode | undefined
+  const elections = new ElectionLog({
+    runtime,
+    log,
+    self,
+    keyspaces: () => node?.groups[0]?.stateMachine.keyspaces,
+  })
   try {
     const stall = { stallMs: 0 }
     const disturbable = allowFaults ? onFaultyDisk(runtime, stall, given.faultDisk) : runtime
     const timeline = new Timeline(given.nodeId)
-    const opened = await open(disturbable, given, timeline.observer, runtime.network)
+    const observer = { ...timeline.observer, ...elections.observer }
+    const opened = await open(disturbable, given, observer, runtime.network)
     node = opened
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
@@ -174,6 +182,7 @@ export async function runNode(
         await links.close()
         await server.close({ timeoutMs: HTTP_CLOSE_TIMEOUT_MS })
         await close(opened)
+        elections.close()
         processMetrics.close()
         timeline.close()
         await runtime.close()
@@ -182,6 +191,7 @@ export async function runNode(
   } catch (error) {
     // Close the node, because its storage runs on a worker thread that would keep the process alive.
     if (node !== undefined) await close(node)
+    elections.close()
     await runtime.close()
     throw error
   }

@@ -1,4 +1,4 @@
-import type { GroupId, LogIndex } from '../../../foundation/ids.ts'
+import type { GroupId, LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
@@ -11,6 +11,8 @@ export interface GroupObserver {
   persisted?(group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
   applied?(group: GroupId, entry: Entry, result: CommandResult | undefined): void
   stepped?(group: GroupId, raft: Raft): void
+  /** Called when this node's role, the term or the known leader changes. */
+  roleChanged?(group: GroupId, term: Term, leader: NodeId | undefined): void
   /** Called when a message is sent to another node. */
   sent?(group: GroupId, message: Message): void
   installed?(group: GroupId, index: LogIndex): void

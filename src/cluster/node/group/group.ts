@@ -311,6 +311,7 @@ export class Group {
       case 'read':
         return this.#reads.confirmed(effect.token, effect.index, this.appliedIndex)
       case 'role':
+        observer.roleChanged?.(this.id, effect.term, effect.leader)
         this.#dependencies.membersChanged()
         if (effect.leader !== undefined) this.#memberRequests.heardOfLeader(effect.leader, effect.term)
         if (effect.role === 'leader') {

@@ -27,12 +27,12 @@ export class SimulatedTestCluster implements TestCluster {
   constructor(
     nodeCount: number,
     seed: number = Math.floor(Math.random() * 2 ** 31),
-    healing: Pick<ClusterPlan, 'zones' | 'deadAfterMs'> = {},
+    options: Pick<ClusterPlan, 'zones' | 'deadAfterMs' | 'observe'> = {},
   ) {
     this.seed = seed
     this.#world = new Simulation({ seed, replay: `testCluster({ simulated: true, seed: ${seed} })` })
     this.#pump = new VirtualTimeDriver(this.#world)
-    const plan = { nodeCount, raft: {}, storage: {}, tableFaults: noTableFaults, ...healing }
+    const plan = { nodeCount, raft: {}, storage: {}, tableFaults: noTableFaults, ...options }
     this.#cluster = new SimulatedCluster(this.#world, plan, [])
     this.#cluster.start()
   }

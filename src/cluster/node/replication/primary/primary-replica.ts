@@ -270,11 +270,12 @@ export class PrimaryReplica {
 
   #host(found: RecoveredState): Group {
     const { groups, options } = this.#dependencies
+    const { roleChanged } = this.#dependencies.observer
     const dependencies = {
       ...this.#dependencies,
-      // Replace the node's observer. In simulations it checks invariants that assume majority quorums, which a
+      // Omit the node's other hooks. In simulations they check invariants that assume majority quorums, which a
       // primary-replica keyspace does not always use.
-      observer: { stepped: () => this.#awaited.poll() },
+      observer: { stepped: () => this.#awaited.poll(), ...(roleChanged && { roleChanged }) },
       wake: () => groups.wake(found.id),
       wantsTerm: () => this.#claim(),
       membersChanged: () => this.#roleChanged(),
