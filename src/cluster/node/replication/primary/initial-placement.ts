@@ -1,9 +1,8 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { checksum } from '../../../../foundation/checksum.ts'
-import { type GroupId, groupId, type NodeId, nodeId } from '../../../../foundation/ids.ts'
+import { type GroupId, groupId, type NodeId } from '../../../../foundation/ids.ts'
 import { type PrimaryPlacement, placementKey } from '../../../../ports/cluster/primary-settings.ts'
-import { readNodes } from '../../../../protocols/placement/nodes.ts'
-import { Placement } from '../../../../protocols/placement/placement.ts'
+import { rankNodes } from '../../../../protocols/placement/rank-nodes.ts'
 import { nextReplicas } from '../../../../protocols/primary/in-sync-replicas.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Group } from '../../group/group.ts'
@@ -80,7 +79,7 @@ export function placeNewKeyspaces(
   }
   const last = system.stateMachine.get(lastGroupKey)
   const group = (last.exists ? Number(text(last.value)) : FIRST_GROUP) + 1
-  const preferred = [...ringOwners(name, members, settings.copies), ...members]
+  const preferred = [...rankNodes(name, members).slice(0, settings.copies), ...members]
   const copies = nextReplicas([], {
     members: preferred,
     count: settings.copies,
@@ -106,9 +105,4 @@ export function placeNewKeyspaces(
     },
     () => {},
   )
-}
-
-function ringOwners(name: string, members: readonly NodeId[], count: number): NodeId[] {
-  const placement = new Placement(readNodes(members.map(String)))
-  return placement.nodesFor(name, Math.min(count, members.length)).map((node) => nodeId(Number(node)))
 }
