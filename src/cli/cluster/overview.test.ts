@@ -27,6 +27,13 @@ test('a cluster whose nodes are alike has no notices', () => {
   expect(textsOf(running(1, '0.2.0', false), running(2, '0.2.0', false), dead(3, null))).toEqual([])
 })
 
+test('the network is blamed only if an unreachable node is running', () => {
+  const first = running(1, '0.4.0')
+  const cutOff = { ...first, status: { ...first.status!, unreachable: [2] } }
+  expect(textsOf(cutOff, running(2, '0.4.0'))).toEqual([expect.stringContaining('check the network')])
+  expect(textsOf(cutOff, dead(2, null))).toEqual([])
+})
+
 test('a slow node is named once', () => {
   const nodes = [running(1, '0.4.0'), running(2, '0.4.0')]
   expect(textsOf(...nodes.map((node) => ({ ...node, status: { ...node.status!, slow: [2] } })))).toEqual([
@@ -58,7 +65,7 @@ test('partitions are reported by leader, including those without one', () => {
     const partitions = { total: 4, kept: [1, 2, 3, 4], led, without_leader: withoutLeader }
     return {
       ...running(node, '0.2.0'),
-      status: { version: '0.2.0', members: [], partitions } as unknown as NodeStatus,
+      status: { version: '0.2.0', members: [], unreachable: [], partitions } as unknown as NodeStatus,
     }
   }
   expect(textsOf(keeps(1, [1, 2]), keeps(2, [3], [4]), keeps(3, [], [3, 4]))).toEqual([
@@ -69,7 +76,7 @@ test('partitions are reported by leader, including those without one', () => {
 
 test('partitions whose nodes are all down are counted', () => {
   const partitions = { total: 3, kept: [1], led: [1], without_leader: [] }
-  const status = { version: '0.2.0', members: [], partitions } as unknown as NodeStatus
+  const status = { version: '0.2.0', members: [], unreachable: [], partitions } as unknown as NodeStatus
   expect(textsOf({ ...running(1, '0.2.0'), status }, dead(2, null))).toEqual([
     '3 partitions: node 1 leads 1',
     '2 partitions are on no node that answers: dure keyspace distribution names their nodes',

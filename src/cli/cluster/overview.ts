@@ -129,9 +129,20 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   notices.push(...partitionNotices(nodes))
   const status = clusterStatus(nodes)
   if (status !== undefined) notices.push(...healthNotices(status))
+  notices.push(...networkNotices(nodes))
   const versions = differentVersions(nodes)
   if (versions !== undefined) notices.push({ text: versions, tone: 'warn' })
   return notices
+}
+
+/** Reports running nodes that cannot reach each other. Only a client can see that, because it asks both sides. */
+function networkNotices(nodes: readonly NodeOverview[]): Cell[] {
+  const statuses = nodes.flatMap(({ status }) => status ?? [])
+  const unreachable = new Set(statuses.flatMap((status) => status.unreachable))
+  if (!statuses.some(({ node_id }) => unreachable.has(node_id))) return []
+  const text =
+    'running nodes cannot reach each other: check the network, or undo dure partition with dure heal'
+  return [{ text, tone: 'warn' }]
 }
 
 /** The partitions for which some replica knows no leader, and which no responding node leads. */

@@ -79,9 +79,9 @@ test.for(['kill', 'pause'] as const)(
     await cluster.sleep(10_000)
     const warnings = healthAt(5).map(({ warning }) => warning)
     expect(warnings).toEqual([
-      'ordinary keyspaces, jobs, topics and sagas are under-replicated: 3 of 5 replicas are live; start or add 2 nodes',
+      'ordinary keyspaces, jobs, topics and sagas are under-replicated: 3 of 5 replicas are live; reconnect or start nodes 1, 2',
       expect.stringContaining(
-        'carts is unavailable: no quorum for some keys (1 of 3 replicas is live); start nodes 1, 2',
+        'carts is unavailable: no quorum for some keys (1 of 3 replicas is live); reconnect or start nodes 1, 2',
       ),
       expect.stringMatching(/bills is unavailable: no quorum .* dure member remove NODE --force$/),
       expect.stringMatching(

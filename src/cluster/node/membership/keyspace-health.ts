@@ -16,7 +16,7 @@ import type { Group } from '../group/group.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
 import type { Keyspaces } from '../state-machine/catalog/keyspaces.ts'
 import { staying } from '../state-machine/catalog/leaving-members.ts'
-import { type Assessment, keyspaceStatus, liveReplicas } from './keyspace-status.ts'
+import { type Assessment, adviseReturn, keyspaceStatus, liveReplicas } from './keyspace-status.ts'
 
 /**
  * The health of every keyspace at one moment, as this node sees it. It is the one source for the status, metrics,
@@ -88,6 +88,7 @@ export class KeyspaceHealth {
       configured: this.#voters.length,
       outage: this.#clusterOutage,
       candidates: this.#live.length,
+      absent: this.#absent(this.#voters),
       survivesZoneLoss: () => survivesZoneLoss(this.#voters, this.#keyspaces.memberHealth.zones),
     }
   }
@@ -95,7 +96,8 @@ export class KeyspaceHealth {
   #assessSplit(name: string, partitions: readonly Partition[]): Assessment {
     const { dead, zones, isPaused } = this.#keyspaces.memberHealth
     const configured = Math.min(REPLICATION_FACTOR, this.#voters.length)
-    const candidates = this.#countLive(staying(this.#voters, this.#keyspaces.leavingMembers))
+    const assignable = staying(this.#voters, this.#keyspaces.leavingMembers)
+    const candidates = this.#countLive(assignable)
     const liveOf = (partition: Partition): number => this.#countLive(votersOf(partition))
     const incomplete = partitions.filter((partition) => liveOf(partition) < configured)
     const lost = partitions.filter((partition) => !this.#hasMajority(votersOf(partition)))
@@ -116,6 +118,7 @@ export class KeyspaceHealth {
       outage: this.#clusterOutage ?? this.#splitOutage(name, lost, total),
       rebuild: isActive ? { done: total - incomplete.length, total, unit: 'partitions' } : undefined,
       candidates,
+      absent: this.#absent(assignable),
       survivesZoneLoss: () => partitions.every((partition) => survivesZoneLoss(votersOf(partition), zones)),
     }
   }
@@ -199,6 +202,7 @@ export class KeyspaceHealth {
       configured: settings.copies,
       shortage: live >= assignable.length ? underReplication(name, settings, live)?.warning : undefined,
       candidates: this.#countLive(assignable),
+      absent: this.#absent(assignable),
     }
   }
 
@@ -209,16 +213,20 @@ export class KeyspaceHealth {
     return `${found}; ${this.#advise(nodes, 'dure member remove NODE --force')}`
   }
 
-  /** Advises starting those of `nodes` that are down. `lastResort` is a command that may lose writes. */
+  /** Advises bringing back those of `nodes` that are down. `lastResort` is a command that may lose writes. */
   #advise(nodes: readonly NodeId[], lastResort: string): string {
-    const down = this.#members.filter((node) => nodes.includes(node) && !this.#live.includes(node))
+    const down = this.#absent(nodes)
     if (down.length === 0) return `run ${lastResort}`
-    return `start ${namedList('node', down)}, or after a permanent loss run ${lastResort}`
+    return `${adviseReturn(down)}, or after a permanent loss run ${lastResort}`
   }
 
   #describe(nodes: readonly NodeId[]): string {
     const down = nodes.filter((node) => !this.#live.includes(node)).toSorted((a, b) => a - b)
     return `${namedList('node', down)} unreachable, ${nodes.length - down.length} of ${nodes.length} left`
+  }
+
+  #absent(nodes: readonly NodeId[]): NodeId[] {
+    return this.#members.filter((node) => nodes.includes(node) && !this.#live.includes(node))
   }
 
   #hasMajority(voters: readonly NodeId[]): boolean {

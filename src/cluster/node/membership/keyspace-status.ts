@@ -1,4 +1,5 @@
-import { counted } from '../../../foundation/text/counted.ts'
+import type { NodeId } from '../../../foundation/ids.ts'
+import { counted, namedList } from '../../../foundation/text/counted.ts'
 import type { KeyspaceStatus, RebuildProgress } from '../../wire/node-status.ts'
 
 /** What `KeyspaceHealth` finds out about a keyspace of any kind. */
@@ -12,6 +13,8 @@ export interface Assessment extends Pick<KeyspaceStatus, 'name' | 'kind'> {
   readonly shortage?: string | undefined
   /** The number of live nodes that may hold a replica. */
   readonly candidates: number
+  /** The nodes that could hold a replica if they were live. */
+  readonly absent: readonly NodeId[]
   readonly survivesZoneLoss: () => boolean
 }
 
@@ -39,6 +42,7 @@ function warningOf({
   rebuild,
   shortage,
   candidates,
+  absent,
 }: Assessment): string {
   const subject = kind === 'system' ? 'ordinary keyspaces, jobs, topics and sagas are' : `keyspace ${name} is`
   if (outage !== undefined) return `${subject} unavailable: ${outage}`
@@ -47,8 +51,13 @@ function warningOf({
   if (rebuild !== undefined)
     return `${found}; rebuilding, ${rebuild.done} of ${rebuild.total} ${rebuild.unit} complete`
   if (candidates >= configured) return found
-  return `${found}; start or add ${counted(configured - candidates, 'node')}`
+  if (absent.length > 0) return `${found}; ${adviseReturn(absent)}`
+  return `${found}; add ${counted(configured - candidates, 'node')}`
 }
+
+/** The advice covers both causes, because a node cannot distinguish a stopped peer from a network partition. */
+export const adviseReturn = (nodes: readonly NodeId[]): string =>
+  `reconnect or start ${namedList('node', nodes)}`
 
 export const liveReplicas = (live: number, all: number): string =>
   `${live} of ${counted(all, 'replica')} ${live === 1 ? 'is' : 'are'} live`
