@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { MembersClient } from '../../cluster/client/members-client.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { STILL_CATCHING_UP } from '../../ports/cluster/node-removal.ts'
 import { TestCluster } from '../testing/command-line.ts'
 
 let cluster: TestCluster
@@ -20,6 +23,15 @@ test('list shows the state and the zone of each member', async () => {
   await expect.poll(table).toMatch(/^3 +voter +down +c /m)
   await cluster.run('start', '3')
   await expect.poll(table).toMatch(/^3 +voter +(up|leads) +c /m)
+})
+
+test('promote waits for as long as the node catches up, unless a timeout is given', async () => {
+  const behind = new DureError('unavailable', `node 3 is 5000 ${STILL_CATCHING_UP}`, { retryable: true })
+  const promote = vi.spyOn(MembersClient.prototype, 'promote')
+  onTestFinished(() => promote.mockRestore())
+  for (let attempt = 0; attempt < 6; attempt++) promote.mockRejectedValueOnce(behind)
+  expect(await cluster.run('member', 'promote', '3', '--timeout-ms', '100')).toMatchObject({ code: 3 })
+  expect(await cluster.run('member', 'promote', '3')).toMatchObject({ code: 0 })
 })
 
 test('replace: a dead node that never was is refused, and no voter is left behind', async () => {

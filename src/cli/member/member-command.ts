@@ -24,7 +24,9 @@ interface AddOptions {
   readonly httpAddress?: string
 }
 
-interface ForceOptions {
+interface ChangeOptions {
+  /** Whether to wait beyond the timeout while the node's data is being copied. */
+  readonly isPatient: boolean
   readonly force?: boolean
 }
 
@@ -63,9 +65,11 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
   member
     .command('promote')
     .argument('<node>', '', memberNumber)
-    .description('promote a learner that has caught up to a voter')
+    .description('wait until a learner has caught up, and make it a voter')
     .option('--force', 'proceed even if too few voters respond')
-    .action((node, own, command) => promote(context, node, own, command.optsWithGlobals()))
+    .action((node, { force }, command) =>
+      promote(context, node, { force, isPatient: isPatient(command) }, command.optsWithGlobals()),
+    )
   addDrainCommand(member, context)
   member
     .command('remove')
@@ -216,12 +220,13 @@ async function addElsewhere(
 async function promote(
   context: CommandContext,
   node: number,
-  { force = false }: ForceOptions,
+  { force = false, isPatient }: ChangeOptions,
   options: GlobalOptions,
 ): Promise<void> {
-  await withMembers(context, options, 'member promote', (members) =>
-    members.promote(node, { timeoutMs: options.timeoutMs, force }),
-  )
+  await withMembers(context, options, 'member promote', (members) => {
+    const attempt = () => members.promote(node, { timeoutMs: options.timeoutMs, force })
+    return isPatient ? whileCopying(context, node, 'catch-up', attempt) : attempt()
+  })
   if (options.json) return writeJson(context, { node, role: 'voter' })
   say(context, `node ${node} ${context.styles.stderr('good', 'is a voter')}`)
 }
@@ -229,7 +234,7 @@ async function promote(
 async function remove(
   context: CommandContext,
   node: number,
-  { force = false, isPatient }: ForceOptions & { readonly isPatient: boolean },
+  { force = false, isPatient }: ChangeOptions,
   options: GlobalOptions,
 ): Promise<Removal> {
   const removal = await withMembers(context, options, 'member remove', (members) => {
@@ -283,10 +288,7 @@ async function replace(
       knownNodes: () => knownNodes(context, directory, options),
       isUsedUp: (number) => isUsedUp(context, number, options),
       add: () => add(context, node, {}, quiet),
-      promote: () => {
-        const attempt = () => promote(context, node, {}, quiet)
-        return isPatient ? whileCopying(context, node, 'catch-up', attempt) : attempt()
-      },
+      promote: () => promote(context, node, { isPatient }, quiet),
       remove: async () => {
         removal = await remove(context, dead, { isPatient }, quiet)
       },

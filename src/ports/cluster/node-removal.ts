@@ -65,7 +65,7 @@ export const MAINTENANCE_NAME = '+maintenance'
  */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 
-/** Like `STILL_HANDING_OVER`, for the promotion of the learner that replaces a node. */
+/** Like `STILL_HANDING_OVER`, for the promotion of a learner. */
 export const STILL_CATCHING_UP = 'entries behind the leader and would delay commits'
 
 /**
