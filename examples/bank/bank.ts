@@ -27,6 +27,8 @@ export type Way = (typeof ways)[number]
 export class Bank {
   readonly #dure: Dure
   readonly #accounts: Keyspace<Account>
+  /** Kept for ever. The `idempotencyKey` of `transact` lasts only a day, and a transfer may be resent later. */
+  readonly #receipts: Keyspace<Receipt>
   /** Moves money from one account to another, once for each id. */
   readonly transfer: (transfer: Transfer) => Promise<Receipt>
 
@@ -34,6 +36,7 @@ export class Bank {
     this.transfer = way === 'lock' ? this.#transferWithLock : this.#transferWithTransact
     this.#dure = dure
     this.#accounts = dure.keyspace<Account>('accounts')
+    this.#receipts = dure.keyspace<Receipt>('receipts')
   }
 
   /** Leaves an existing account unchanged. */
@@ -59,7 +62,7 @@ export class Bank {
 
   /** Optimistic concurrency: if another transfer changes either account meanwhile, the function runs again. */
   #transferWithTransact = (transfer: Transfer): Promise<Receipt> =>
-    this.#dure.transact((tx) => this.#move(tx, transfer), { idempotencyKey: transfer.id })
+    this.#dure.transact((tx) => this.#moveOnce(tx, transfer))
 
   /**
    * Other transfers on either account wait, so this may take time, for example to call another service. A process that
@@ -68,13 +71,21 @@ export class Bank {
   #transferWithLock = (transfer: Transfer): Promise<Receipt> =>
     this.#dure.lock(
       [`account/${transfer.from}`, `account/${transfer.to}`],
-      (lock) =>
-        this.#dure.transact((tx) => this.#move(tx, transfer), { idempotencyKey: transfer.id, holding: lock }),
+      (lock) => this.#dure.transact((tx) => this.#moveOnce(tx, transfer), { holding: lock }),
       { waitMs: 4_000 },
     )
 
+  async #moveOnce(tx: Tx, transfer: Transfer): Promise<Receipt> {
+    const earlier = await tx.get(this.#receipts, transfer.id)
+    if (earlier.exists) return earlier.value
+    const receipt = await this.#move(tx, transfer)
+    tx.put(this.#receipts, transfer.id, receipt)
+    return receipt
+  }
+
   async #move(tx: Tx, transfer: Transfer): Promise<Receipt> {
     const { from, to, amount } = transfer
+    if (from === to) return { ...transfer, refused: 'from and to are the same account' }
     const [payer, payee] = await tx.get(this.#accounts, [from, to])
     if (!payer.exists) return { ...transfer, refused: `there is no account ${from}` }
     if (!payee.exists) return { ...transfer, refused: `there is no account ${to}` }

@@ -5,6 +5,7 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest'
 import { Bank, ways } from '../../examples/bank/bank.ts'
 import { bankService } from '../../examples/bank/service.ts'
 import { open } from '../../src/entries/index.ts'
+import { testDure } from '../../src/entries/testing.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-bank-'))
 const dure = await open({ directory })
@@ -94,3 +95,19 @@ describe.for(ways)('the bank of examples/bank, with %s', (way) => {
     expect(await call('GET', '/accounts')).toMatchObject({ total: 100 })
   })
 })
+
+test.for(ways)(
+  'with %s, neither a repeat after a year nor a transfer to oneself changes a balance',
+  async (way) => {
+    await using store = await testDure()
+    const bank = new Bank(store, way)
+    await bank.openAccount('ann', 100)
+    await bank.openAccount('ben', 0)
+    const invoice = { id: 'invoice', from: 'ann', to: 'ben', amount: 30 }
+    await bank.transfer(invoice)
+    await store.advance(365 * 86_400_000)
+    expect(await bank.transfer(invoice)).toEqual(invoice)
+    expect(await bank.transfer({ ...invoice, id: 'self', to: 'ann' })).toHaveProperty('refused')
+    expect(Object.fromEntries(await bank.balances())).toEqual({ ann: 70, ben: 30 })
+  },
+)
