@@ -1,6 +1,6 @@
-/** Sells the same rooms in ten kinds of keyspace, and counts double bookings: `node bin/run.js examples/hotel/main.ts`. */
+/** Sells the same rooms in eleven ways, and counts double bookings: `node bin/run.js examples/hotel/main.ts`. */
 import { testCluster } from 'dure/testing'
-import { Hotel, ways } from './hotel.ts'
+import { type Desk, openDesk, ways } from './desk.ts'
 import { rush } from './rush.ts'
 
 const ROOMS = 50
@@ -10,10 +10,10 @@ await using cluster = await testCluster({ nodes: 5 })
 const clients = await Promise.all(DESKS.map((node) => cluster.open({ node })))
 console.log('way                sold  twice  disputed  checker  median of one booking')
 for (const way of ways) {
-  const desks: Hotel[] = []
-  for (const client of clients) desks.push(await Hotel.open(client, way))
+  const desks: Desk[] = []
+  for (const client of clients) desks.push(await openDesk(client, way))
   const { sold, soldTwice, disputed, verdict, medianMs } = await rush(desks, ROOMS)
-  const name = way === 'primary' ? 'primary' : `write ${way.write}, read ${way.read}`
+  const name = typeof way === 'string' ? way : `write ${way.write}, read ${way.read}`
   console.log(
     `${name.padEnd(18)} ${`${sold}`.padStart(4)} ${`${soldTwice}`.padStart(6)} ${`${disputed}`.padStart(9)}  ${verdict.padEnd(7)}  ${medianMs.toFixed(1)} ms`,
   )

@@ -1,5 +1,5 @@
 import { checkLinearizable, HistoryRecorder } from 'dure/verify'
-import type { Hotel } from './hotel.ts'
+import type { Desk } from './desk.ts'
 import { type Asked, oneDesk, type Told } from './one-desk.ts'
 
 export interface Rush {
@@ -15,7 +15,7 @@ export interface Rush {
 }
 
 /** Several guests try to book each room concurrently, each at a different desk. */
-export async function rush(desks: readonly Hotel[], rooms: number): Promise<Rush> {
+export async function rush(desks: readonly Desk[], rooms: number): Promise<Rush> {
   const tookMs: number[] = []
   const recorder = new HistoryRecorder<Asked, Told>()
   async function recorded<Answer extends Told>(

@@ -1,17 +1,17 @@
 import type { Dure } from 'dure'
 import type { Hono } from 'hono'
 import { z } from 'zod'
-import { Hotel, ways } from './hotel.ts'
+import { openDesk, ways } from './desk.ts'
 import { bodyOf, name, newApp } from './http.ts'
 
 const booking = z.strictObject({ guest: name })
 
-/** The hotel over HTTP, once for each kind of keyspace: under `/primary`, and `/w1r1` to `/w3r3`. */
+/** The hotel over HTTP, once for each way of booking: under `/primary`, `/log`, and `/w1r1` to `/w3r3`. */
 export async function hotelService(dure: Dure): Promise<Hono> {
   const app = newApp()
   for (const way of ways) {
-    const hotel = await Hotel.open(dure, way)
-    const desk = app.basePath(way === 'primary' ? '/primary' : `/w${way.write}r${way.read}`)
+    const hotel = await openDesk(dure, way)
+    const desk = app.basePath(typeof way === 'string' ? `/${way}` : `/w${way.write}r${way.read}`)
 
     desk.put('/rooms/:room', async (context) => {
       const { guest } = await bodyOf(context, booking)
