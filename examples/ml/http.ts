@@ -1,7 +1,7 @@
 import { DureError } from 'dure'
 import { type Context, Hono } from 'hono'
 import { z } from 'zod'
-import { NotFound } from './errors.ts'
+import { Conflict, NotFound } from './errors.ts'
 
 export const name = z.string().min(1).max(100)
 
@@ -14,6 +14,7 @@ export const newApp = (): Hono =>
   new Hono().onError((error, context) => {
     if (error instanceof z.ZodError) return context.json({ error: z.prettifyError(error) }, 400)
     if (error instanceof NotFound) return context.json({ error: error.message }, 404)
+    if (error instanceof Conflict) return context.json({ error: error.message }, 409)
     if (!(error instanceof DureError)) throw error
     if (error.code === 'invalid') return context.json({ error: error.message }, 400)
     // `failed`: the call wrote nothing. `unknown`: it may have. Either way, the request can be sent again.

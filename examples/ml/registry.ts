@@ -28,6 +28,12 @@ export class Registry {
     })
   }
 
+  /** Returns the version with these weights, or null if they are not registered. */
+  async find(name: string, weights: string): Promise<number | null> {
+    const { value: model } = await this.#models.get(name)
+    return model?.versions.includes(weights) ? model.versions.indexOf(weights) + 1 : null
+  }
+
   promote(name: string, version: number): Promise<void> {
     return this.#dure.transact(async (tx) => {
       const { value: model } = await tx.get(this.#models, name)

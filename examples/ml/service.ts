@@ -5,7 +5,7 @@ import { ExperimentLog } from './experiment-log.ts'
 import { bodyOf, name, newApp } from './http.ts'
 import { Predictor } from './predictor.ts'
 import { Registry } from './registry.ts'
-import { MODEL, openTraining } from './training.ts'
+import { MODEL, openTraining, reserveName } from './training.ts'
 
 const run = z.strictObject({ name: name.regex(/^[\w-]+$/), epochs: z.int().min(1).max(100) })
 const promotion = z.strictObject({ version: z.int().positive() })
@@ -20,7 +20,11 @@ export async function mlService(dure: Dure): Promise<Hono> {
 
   app.post('/runs', async (context) => {
     const input = await bodyOf(context, run)
+    // `start` would return an existing run of this name, whatever its settings.
+    await reserveName(dure, input)
     const started = await training.start(input, { id: input.name })
+    // Gives a run that failed, as in an outage, another attempt. Any other run is unaffected.
+    if (started.isDuplicate) await started.restart()
     return context.json({ version: await started.result() })
   })
 

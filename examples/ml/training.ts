@@ -1,6 +1,6 @@
 import type { Blobs, Dure, Saga } from 'dure'
 import { testSet, trainingSet } from './dataset.ts'
-import { NotFound } from './errors.ts'
+import { Conflict, NotFound } from './errors.ts'
 import { ExperimentLog } from './experiment-log.ts'
 import { Model } from './model.ts'
 import { Registry } from './registry.ts'
@@ -22,6 +22,20 @@ export async function loadModel(blobs: Blobs, key: string): Promise<Model> {
 }
 
 /**
+ * Binds a name to its settings for ever, because it also names the run's weights and notes. The saga's id cannot do
+ * that: it is free again a week after the run has ended.
+ */
+export function reserveName(dure: Dure, { name, epochs }: Run): Promise<void> {
+  const runs = dure.keyspace<Run>('runs')
+  return dure.transact(async (tx) => {
+    const { value: earlier } = await tx.get(runs, name)
+    if (earlier === undefined) tx.put(runs, name, { name, epochs })
+    else if (earlier.epochs !== epochs)
+      throw new Conflict(`the run ${name} has ${earlier.epochs} epochs, not ${epochs}: choose another name`)
+  })
+}
+
+/**
  * The workflow that trains, evaluates and registers a model, and returns its version. The steps pass on the keys of
  * checkpoints, so the weights may have any size. `onEpoch` is called before the epoch's checkpoint is saved.
  */
@@ -30,11 +44,19 @@ export async function openTraining(
   onEpoch?: (epoch: number, loss: number, from: string | undefined) => unknown,
 ): Promise<Saga<Run, number>> {
   const checkpoints = checkpointsOf(dure)
+  const registry = new Registry(dure)
   const log = await ExperimentLog.open(dure)
   const load = async (key: string | undefined): Promise<Model> =>
     key ? loadModel(checkpoints, key) : new Model()
 
   return dure.saga('training', async (steps, { name, epochs }: Run) => {
+    await steps.step('reserve name', () => reserveName(dure, { name, epochs }), {
+      onError: (error) => (error instanceof Conflict ? 'fail' : 'retry'),
+    })
+    // Registered weights may be live, so a repeated run must not write them again.
+    const registered = await steps.step('find version', () => registry.find(MODEL, name))
+    if (registered !== null) return registered
+
     await steps.step('start', () => log.note(`${name}/start`, { text: `${epochs} epochs` }))
 
     let latest: string | undefined
@@ -60,7 +82,7 @@ export async function openTraining(
     return steps.step('register', async () => {
       // Registered weights have their own store, which is never pruned.
       await dure.blobs('weights').put(name, (await load(latest)).toBytes())
-      const version = await new Registry(dure).register(MODEL, name)
+      const version = await registry.register(MODEL, name)
       await log.note(name, { text: `version ${version}`, after: `${name}/evaluation` })
       return version
     })

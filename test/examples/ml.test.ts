@@ -1,10 +1,12 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { currentCustomers } from '../../examples/ml/dataset.ts'
 import { ExperimentLog } from '../../examples/ml/experiment-log.ts'
+import { Model } from '../../examples/ml/model.ts'
 import { Predictor } from '../../examples/ml/predictor.ts'
 import { Registry } from '../../examples/ml/registry.ts'
+import { mlService } from '../../examples/ml/service.ts'
 import { MODEL, openTraining } from '../../examples/ml/training.ts'
-import { testCluster } from '../../src/entries/testing.ts'
+import { type TestDure, testCluster, testDure } from '../../src/entries/testing.ts'
 
 const NODES = [1, 2, 3]
 
@@ -58,4 +60,53 @@ test('servers share their computations, and an isolated one keeps predicting', a
   expect(currentCustomers.filter(({ hasLeft }, i) => risks[i]! > 0.5 === hasLeft).length).toBeGreaterThan(90)
   expect(await isolated.predict([...ids, 'nobody'])).toEqual([...risks, null])
   expect(computations()).toBe(ids.length)
+})
+
+/** `testDure` can skip weeks, but has no replicas, so the replication settings are left out. */
+async function withoutReplicas(): Promise<TestDure> {
+  const dure = await testDure()
+  const [blobs, keyspace] = [dure.blobs.bind(dure), dure.keyspace.bind(dure)]
+  return Object.assign(dure, {
+    createKeyspace: async () => {},
+    blobs: (name: string) => blobs(name),
+    keyspace: (name: string) => keyspace(name),
+  })
+}
+
+test('a name that is used again after its run has expired leaves its version unchanged', async () => {
+  await using dure = await withoutReplicas()
+  const onEpoch = vi.fn()
+  const training = await openTraining(dure, onEpoch)
+  await training.work()
+  const train = async (epochs: number): Promise<unknown> => {
+    const run = await training.start({ name: 'baseline', epochs }, { id: 'baseline' })
+    expect(run.isDuplicate).toBe(false)
+    const result = run.result().catch((error: Error) => error.message)
+    await dure.advance(9 * 86_400_000)
+    return result
+  }
+  const weights = async () => (await dure.blobs('weights').get('baseline'))!.bytes()
+  expect(await train(2)).toBe(1)
+  const before = await weights()
+  expect(await train(1)).toContain('choose another name')
+  expect(await train(2)).toBe(1)
+  expect(onEpoch).toHaveBeenCalledTimes(2)
+  expect(await weights()).toEqual(before)
+})
+
+test('repeating the request of a failed run trains again', async () => {
+  await using dure = await withoutReplicas()
+  const app = await mlService(dure)
+  const train = async (): Promise<Response> => {
+    const response = app.request('/runs', { method: 'POST', body: '{"name":"first","epochs":1}' })
+    await dure.advance(600_000)
+    return response
+  }
+  {
+    using _outage = vi.spyOn(Model.prototype, 'train').mockImplementation(() => {
+      throw new Error('no GPU is available')
+    })
+    expect((await train()).status).toBe(503)
+  }
+  expect(await (await train()).json()).toEqual({ version: 1 })
 })
