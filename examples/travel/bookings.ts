@@ -20,16 +20,20 @@ export function bookingService(dure: Dure, name: string, describe: (trip: Trip) 
 
   app.put('/bookings/:key', async (context) => {
     const trip = await context.req.json<Trip>()
-    const refusal = refusalOf(name, trip)
-    if (refusal !== undefined) return context.text(refusal, 402)
     const key = context.req.param('key')
-    const isBooked = await dure.transact(async (tx) => {
+    const refusal = refusalOf(name, trip)
+    const booking = await dure.transact(async (tx) => {
+      // An existing booking decides the response: a card may be empty because it has paid for this very trip.
       const before = await tx.get(bookings, key)
-      if (!before.exists) tx.put(bookings, key, { guest: trip.guest, isCancelled: false })
-      return before.value?.isCancelled !== true
+      if (before.exists) return before.value
+      const decided = { guest: trip.guest, isCancelled: refusal !== undefined }
+      tx.put(bookings, key, decided)
+      return decided
     })
+    if (!booking.isCancelled) return context.text(describe(trip))
+    if (refusal !== undefined) return context.text(refusal, 402)
     // A delayed request may arrive after its own cancellation.
-    return isBooked ? context.text(describe(trip)) : context.text('this booking was cancelled', 409)
+    return context.text('this booking was cancelled', 409)
   })
 
   // Records the cancellation even without a booking, so that a late booking is rejected.

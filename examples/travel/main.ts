@@ -34,7 +34,10 @@ await Promise.all([hotel, airline, bank, agency].map((service) => service.start(
 
 await using dure = await openAt(connect)
 const trip = tripOf(dure)
-const book = (guest: string, card = 'full') => trip.start({ guest, card }, { id: guest })
+/** Each guest of this demo makes one trip. An application generates an id for each booking form. */
+const idOf = (guest: string): string => `${guest}-1`
+const book = (guest: string, card = 'full') =>
+  trip.start({ id: idOf(guest), guest, card }, { id: idOf(guest) })
 
 /** Prints a command and its output. */
 async function type(...words: string[]): Promise<void> {
@@ -42,7 +45,7 @@ async function type(...words: string[]): Promise<void> {
   say((await runDure([...words, ...flagsOf(connect)])).trimEnd().replaceAll(/^/gm, '   '))
 }
 
-const show = (guest: string) => type('saga', 'show', `trip/${guest}`)
+const show = (guest: string) => type('saga', 'show', `trip/${idOf(guest)}`)
 
 /** Lists the guests who have a booking at each of the three services. */
 async function guests(): Promise<string> {
@@ -81,11 +84,12 @@ await agency.start()
 say(`   Dave has ${await dave.result()}.`)
 
 const trips = dure.choreography(tripTopics.map((name) => topicOf(dure, name)))
-const ask = (guest: string, card = 'full') => topicOf(dure, 'trip-asked').publish({ guest, card })
-const showEvents = (guest: string) => type('saga', 'events', tripTopics.join(), guest)
+const ask = (guest: string, card = 'full') =>
+  topicOf(dure, 'trip-asked').publish({ id: idOf(guest), guest, card })
+const showEvents = (guest: string) => type('saga', 'events', tripTopics.join(), idOf(guest))
 
 async function until(guest: string, wanted: (typeof tripTopics)[number]): Promise<void> {
-  while (!(await trips.get(guest))?.events.some(({ topic }) => topic === wanted)) await sleep(100)
+  while (!(await trips.get(idOf(guest)))?.events.some(({ topic }) => topic === wanted)) await sleep(100)
 }
 
 say(

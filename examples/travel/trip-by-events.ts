@@ -2,7 +2,7 @@ import type { Dure } from 'dure'
 import { bookingsOf, refusalOf } from './bookings.ts'
 import type { Trip } from './trip.ts'
 
-/** The topics, in the order in which their events can occur. All events of a trip have the guest as their key. */
+/** The topics, in the order in which their events can occur. All events of a trip have its id as their key. */
 export const tripTopics = [
   'trip-asked',
   'room-booked',
@@ -14,7 +14,7 @@ export const tripTopics = [
 ] as const
 type TripTopic = (typeof tripTopics)[number]
 
-export const topicOf = (dure: Dure, name: TripTopic) => dure.topic<Trip>(name, { key: ({ guest }) => guest })
+export const topicOf = (dure: Dure, name: TripTopic) => dure.topic<Trip>(name, { key: ({ id }) => id })
 
 /** The same trip as a choreography: each service reacts to the previous one's event, and publishes its own. */
 export function reactToEvents(dure: Dure, service: string): Promise<AsyncDisposable[]> {
@@ -22,11 +22,15 @@ export function reactToEvents(dure: Dure, service: string): Promise<AsyncDisposa
   const on = (heard: TripTopic, react: (trip: Trip) => { isCancelled: boolean; tell: TripTopic }) =>
     topicOf(dure, heard).subscribe(service, (event) =>
       // The booking, the next event and the confirmation of this event commit atomically.
-      dure.transact((tx) => {
-        const { guest } = event.data
-        const { isCancelled, tell } = react(event.data)
-        tx.put(bookings, guest, { guest, isCancelled })
-        tx.publish(topicOf(dure, tell), event.data)
+      dure.transact(async (tx) => {
+        const { id, guest } = event.data
+        // A trip that is requested twice, as by a double click, starts only once.
+        const isRepeat = heard === 'trip-asked' && (await tx.get(bookings, id)).exists
+        if (!isRepeat) {
+          const { isCancelled, tell } = react(event.data)
+          tx.put(bookings, id, { guest, isCancelled })
+          tx.publish(topicOf(dure, tell), event.data)
+        }
         tx.confirm(event)
       }),
     )

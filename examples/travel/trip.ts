@@ -1,6 +1,8 @@
 import type { Dure, Saga, Step } from 'dure'
 
 export interface Trip {
+  /** Unique for ever, because the services store their bookings under it. Use it as the saga's id, too. */
+  readonly id: string
   readonly guest: string
   readonly card: string
 }
@@ -11,19 +13,26 @@ export const addressesOf = (dure: Dure) => dure.keyspace<string>('addresses')
 /** A permanent rejection, which must not be retried. */
 class Refused extends Error {}
 
+/**
+ * The statuses with which a service rejects the booking itself. All others are retried: a timeout (408), a rate limit
+ * (429) or a proxy's 404 during a deploy says nothing about the trip.
+ */
+const REFUSALS = [400, 402, 409, 422]
+
 /** Room, seat and payment: all of them, or none. */
 export function tripOf(dure: Dure): Saga<Trip, string> {
   const addresses = addressesOf(dure)
 
-  const ask = async (method: 'PUT' | 'DELETE', service: string, trip: Trip, { key, signal }: Step) => {
+  const ask = async (method: 'PUT' | 'DELETE', service: string, trip: Trip, { signal }: Step) => {
     const { value: url } = await addresses.get(service)
     if (url === undefined) throw new Error(`the ${service} has not started yet`)
-    const path = `/bookings/${encodeURIComponent(key)}`
+    const path = `/bookings/${encodeURIComponent(trip.id)}`
     const body = method === 'PUT' ? { body: JSON.stringify(trip) } : {}
-    const response = await fetch(`${url}${path}`, { method, signal, ...body })
+    // A redirect could lead to a maintenance page, whose 200 would count as a booking.
+    const response = await fetch(`${url}${path}`, { method, signal, redirect: 'manual', ...body })
     const answer = await response.text()
-    if (response.status >= 400 && response.status < 500) throw new Refused(answer)
-    if (!response.ok) throw new Error(answer)
+    if (REFUSALS.includes(response.status)) throw new Refused(answer)
+    if (!response.ok) throw new Error(`the ${service} responded with ${response.status}: ${answer}`)
     return answer
   }
 

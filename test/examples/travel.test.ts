@@ -35,7 +35,7 @@ test('trips stay whole while every process is killed under load', { timeout: 600
     for (let i = 0; i < 12; i++) {
       const [guest, card] = [`guest-${round}-${i}`, i % 3 === 0 ? 'empty' : 'full']
       if (card === 'full') paying.push(guest)
-      runs.push(await trip.start({ guest, card }, { id: guest, timeoutMs: 60_000 }))
+      runs.push(await trip.start({ id: guest, guest, card }, { id: guest, timeoutMs: 60_000 }))
     }
     await sleep(20)
     const victim = services[round % services.length]!
