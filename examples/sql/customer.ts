@@ -28,9 +28,10 @@ class Customer {
     this.#name = name
   }
 
-  /** Places an order and returns whether it is visible immediately. After an error, the customer orders again. */
+  /** Places an order and returns whether it is visible immediately. After an error, the customer repeats the request. */
   async order(product: string): Promise<boolean> {
-    while ((await this.#ask('POST', `/orders/${this.#name}/${product}`)).status !== 201);
+    const path = `/orders/${this.#name}/${crypto.randomUUID()}/${product}`
+    while ((await this.#ask('POST', path)).status !== 201);
     const orders = (await (await this.#ask('GET', `/orders/${this.#name}`)).json()) as { product: string }[]
     return orders.some((order) => order.product === product)
   }

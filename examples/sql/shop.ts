@@ -4,15 +4,16 @@ import { type Dialect, Kysely } from 'kysely'
 interface Tables {
   users: { name: string }
   products: { name: string; price: number }
-  orders: { customer: string; product: string }
+  orders: { customer: string; id: string; product: string }
 }
 
 /** The same on PostgreSQL and MariaDB. */
 export const tables = [
   'create table users (name varchar(40) primary key)',
   'create table products (name varchar(40) primary key, price int not null)',
-  `create table orders (customer varchar(40) not null, product varchar(40) not null,
-    created_at timestamp(3) not null default current_timestamp(3), foreign key (customer) references users (name))`,
+  `create table orders (customer varchar(40) not null, id varchar(40) not null, product varchar(40) not null,
+    created_at timestamp(3) not null default current_timestamp(3),
+    primary key (customer, id), foreign key (customer) references users (name))`,
   "insert into products values ('tea', 4), ('rice', 9), ('kimchi', 6)",
 ]
 
@@ -25,12 +26,19 @@ export function shop(databases: Databases, ...middleware: readonly MiddlewareHan
   for (const each of middleware) app.use(each)
   // The primary is unavailable, so it is unknown whether the order was stored.
   app.onError((error, c) => c.text(error.message, 503))
-  app.post('/orders/:customer/:product', async (c) => {
-    const { customer, product } = c.req.param()
+  // The customer chooses the order's id, so that repeating the request cannot place a second order.
+  app.post('/orders/:customer/:id/:product', async (c) => {
+    const { customer, id, product } = c.req.param()
     await new Kysely<Tables>({ dialect: databases(customer).writes }).transaction().execute(async (tx) => {
       const user = await tx.selectFrom('users').selectAll().where('name', '=', customer).executeTakeFirst()
       if (user === undefined) await tx.insertInto('users').values({ name: customer }).execute()
-      await tx.insertInto('orders').values({ customer, product }).execute()
+      const order = await tx
+        .selectFrom('orders')
+        .select('id')
+        .where('customer', '=', customer)
+        .where('id', '=', id)
+        .executeTakeFirst()
+      if (order === undefined) await tx.insertInto('orders').values({ customer, id, product }).execute()
     })
     return c.text('thank you', 201)
   })
