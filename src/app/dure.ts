@@ -28,7 +28,7 @@ import { Projection, type ProjectionOptions } from '../blocks/projection/project
 import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
 import { Queue } from '../blocks/queue/queue.ts'
 import type { QueueOptions } from '../blocks/queue/queue-options.ts'
-import type { Reserving } from '../blocks/reservation/reservations.ts'
+import type { ReserveOptions, Reserving } from '../blocks/reservation/reservations.ts'
 import { Saga, type SagaOptions } from '../blocks/saga/saga.ts'
 import type { Steps } from '../blocks/saga/steps.ts'
 import type { When } from '../blocks/schedule/due-times.ts'
@@ -425,14 +425,14 @@ export class Dure implements AsyncDisposable {
    *
    * When the function returns, every service confirms. When it throws or exceeds `timeoutMs` (default 30,000), every service cancels. Services
    * take part through `participant` of `dure/hono`, `dure/express` or `dure/fastify`. A reservation with the same id is not made twice: the
-   * call resolves if the earlier one was confirmed.
+   * call resolves if the earlier one was confirmed. An id is remembered for `keepMs` (default a week).
    *
    * Guarantee: once the call resolves, every service has confirmed or eventually will. If this process dies, the services are notified by
    * another process on the same store that has called `reserve` or `participant`. Until then the services keep what they reserved.
    *
    * Errors: `not-acquired` when a service declines, or the reservation was already cancelled; `timeout`; whatever the function throws.
    */
-  reserve(id: string, run: (parts: Reserving) => unknown, options?: CallOptions): Promise<void> {
+  reserve(id: string, run: (parts: Reserving) => unknown, options?: ReserveOptions): Promise<void> {
     return this.#components.reservations.run(id, run, options)
   }
 

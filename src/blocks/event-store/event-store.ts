@@ -1,4 +1,5 @@
 import type { Names } from '../../foundation/check-names.ts'
+import { checkNames } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
@@ -6,18 +7,21 @@ import { described } from '../../foundation/text/described.ts'
 import { checkEventSize } from '../../ports/event-log/limits.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { readLogRows } from '../core/rows/read-pages.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
+import type { TrimOptions } from '../topic/trim.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
+import { isRemovalOf, readBatches } from './read-batches.ts'
+import { removeStream } from './remove-stream.ts'
 import { storedVersion } from './snapshot.ts'
 import { StreamReader } from './stream-reader.ts'
-import { lastOfBatch, readBatch, StreamRows } from './stream-rows.ts'
+import { isRemovalMarker, readHead, StreamRows } from './stream-rows.ts'
 import { type DecideOptions, type EventStoreCounts, StreamWriter } from './stream-writer.ts'
 
 export interface EventStoreOptions<State, Event> {
@@ -136,21 +140,65 @@ export class EventStore<State, Event> {
   async get(stream: string, options: CallOptions = {}): Promise<Stream<State>> {
     validateCallOptions(options)
     const [rows, call] = [new StreamRows(this.name, stream), { ...options }]
-    const folded = await this.#reader.load(rows, call)
-    return { state: await this.#reader.stateOf(rows, folded, () => call), length: folded.length }
+    return this.#reader.current(rows, () => call)
   }
 
-  /** Iterates over the existing events of one stream, oldest first. */
+  /**
+   * Iterates over the existing events of one stream, oldest first.
+   *
+   * Errors: `compacted` if the stream is removed during the iteration, and its remaining events cannot be read.
+   */
   async *events(stream: string, options: CallOptions = {}): AsyncIterable<StreamEvent<Event>> {
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
-    for await (const { key, value } of readLogRows(this.#context.store, rows.batchesAfter(0), options)) {
-      const batch = readBatch(key, value)
-      const first = lastOfBatch(key) - batch.length + 1
-      for (const [i, { at, data }] of batch.entries()) {
-        yield { number: first + i, data: await this.#versions.read(data), appendedAtMs: at }
+    const { store } = this.#context
+    const { value, version } = await store.get(rows.head, options)
+    if (value === undefined || isRemovalMarker(value)) return
+    const { length } = readHead(rows.head, value)
+    let hasBegun = false
+    try {
+      for await (const { first, events } of readBatches(
+        store,
+        rows,
+        { after: 0, length, version },
+        options,
+      )) {
+        hasBegun = true
+        for (const [i, { at, data }] of events.entries()) {
+          yield { number: first + i, data: await this.#versions.read(data), appendedAtMs: at }
+        }
       }
+    } catch (error) {
+      if (hasBegun || !isRemovalOf(rows, error)) throw error
+      yield* this.events(stream, options)
     }
+  }
+
+  /**
+   * Permanently deletes a stream with its snapshot and idempotency keys, and returns whether it existed. The name is
+   * then a new, empty stream. The copies of its events that `subscribe` and `read` deliver stay until `trim`.
+   *
+   * ```ts
+   * await carts.remove('cart-9')
+   * ```
+   *
+   * Guarantee: concurrent calls see the whole stream or none of it. After a crash or an error, call it again to delete
+   * the remaining rows. `timeoutMs` applies to each request, because a long stream takes many.
+   */
+  async remove(stream: string, options: CallOptions = {}): Promise<boolean> {
+    checkNames('the options of eventStore.remove', options, callNames)
+    validateCallOptions(options)
+    const rows = new StreamRows(this.name, stream)
+    this.#reader.forget(rows)
+    return removeStream(this.#context.store, rows, { ...options })
+  }
+
+  /**
+   * Removes old events from the total order that `subscribe`, `read` and projections follow; see `Topic.trim`. The
+   * streams keep their events.
+   */
+  trim(options: TrimOptions): Promise<number> {
+    return this.#topic.trim(options)
   }
 
   /** Runs a handler for each event of all streams; see `Topic.subscribe`. `event.key` is the name of the stream. */

@@ -6,8 +6,9 @@ import { logOf } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import type { EventVersions } from './event-versions.ts'
 import { type IsolatedState, StateIsolator } from './isolated-state.ts'
+import { isRemovalOf, readBatches } from './read-batches.ts'
 import { decodeSnapshot, type Snapshot } from './snapshot.ts'
-import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
+import { isRemovalMarker, readHead, type StreamRows } from './stream-rows.ts'
 
 /** The state of a stream after its first `length` events have been applied. */
 export interface Folded<State> {
@@ -17,6 +18,8 @@ export interface Folded<State> {
   readonly version: Version
   /** The stream's length at the last attempt to write a snapshot, or 0 if there is no usable snapshot. */
   readonly snapshotAt: number
+  /** Whether rows of a removed stream remain. They must be deleted before the next append. */
+  readonly isRemoving?: boolean
 }
 
 /** The state from which a replay continues. A state from the cache has the version of its head row. */
@@ -65,25 +68,52 @@ export class StreamReader<State, Event> {
     return folded
   }
 
+  forget({ stream }: StreamRows): void {
+    this.#cache.delete(stream)
+  }
+
+  /** Implements `EventStore.get`. */
+  current(rows: StreamRows, call: () => CallOptions): Promise<Snapshot<State>> {
+    return this.retryIfRemoved(rows, async () => {
+      const folded = await this.load(rows, call())
+      return { state: await this.stateOf(rows, folded, call), length: folded.length }
+    })
+  }
+
+  /** Runs `read` again if `load` or `stateOf` finds that the stream was removed during its replay. */
+  async retryIfRemoved<Result>(rows: StreamRows, read: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await read()
+      } catch (error) {
+        if (!isRemovalOf(rows, error)) throw error
+        this.forget(rows)
+      }
+    }
+  }
+
   async load(rows: StreamRows, call: CallOptions): Promise<Folded<State>> {
     const cached = this.cached(rows)
     const keys = cached === undefined ? [rows.head, rows.snapshot] : [rows.head]
     const [head, stored] = await getMany(this.#context.store, keys, call)
     const { version } = head!
     if (cached?.version === version) return cached
-    if (!head!.exists) {
+    const isRemoving = isRemovalMarker(head!.value)
+    if (!head!.exists || isRemoving) {
+      this.forget(rows)
       return {
         isolated: { take: () => ({ state: this.#isolator.initial() }) },
         length: 0,
         snapshotAt: 0,
         version,
+        isRemoving,
       }
     }
     const { length, snapshotAt } = readHead(rows.head, head!.value)
     const found = cached === undefined ? this.#snapshot(rows, stored?.value) : resumed(cached)
     // Ignore a snapshot that includes more events than the head row counts: it was written between the two reads.
     const from = found !== undefined && found.length <= length ? found : undefined
-    const isolated = this.isolate(await this.#replay(rows, { from, length }, call))
+    const isolated = this.isolate(await this.#replay(rows, { from, length, version }, call))
     // If there is no usable snapshot, reset `snapshotAt` to 0, so that a later append writes a new one.
     const isUnusable = cached === undefined ? found === undefined : cached.snapshotAt === 0
     return this.remember(rows, { isolated, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
@@ -92,11 +122,13 @@ export class StreamReader<State, Event> {
   /** Returns a copy of the cached state. A state that cannot be copied is rebuilt by replaying the stream's events. */
   stateOf(
     rows: StreamRows,
-    { isolated, length }: Folded<State>,
+    { isolated, length, version }: Folded<State>,
     call: () => CallOptions,
   ): State | Promise<State> {
     const taken = isolated.take()
-    return taken === undefined ? this.#replay(rows, { from: undefined, length }, call()) : taken.state
+    return taken === undefined
+      ? this.#replay(rows, { from: undefined, length, version }, call())
+      : taken.state
   }
 
   /** Applies one event. A result of `undefined` may be a forgotten `return`, but also the state of a deleted entity. */
@@ -115,29 +147,32 @@ export class StreamReader<State, Event> {
 
   async #replay(
     rows: StreamRows,
-    { from, length }: { readonly from: Start<State> | undefined; readonly length: number },
+    {
+      from,
+      length,
+      version,
+    }: Pick<Folded<State>, 'length' | 'version'> & { readonly from: Start<State> | undefined },
     call: CallOptions,
   ): Promise<State> {
     const { versions } = this.#fold
     let { state, length: at } = from ?? { state: this.#isolator.initial(), length: 0 }
-    // A failover can lose events that the cached state includes, so the row of its last event is read again.
+    // A removal or a failover can drop events that the cached state includes, so its last batch is read again.
     let unverified = at > 0 ? from?.cachedVersion : undefined
-    const range = rows.batchesAfter(unverified === undefined ? at : at - 1)
-    for await (const { key, value, version } of this.#context.store.range(range, call)) {
-      const last = lastOfBatch(key)
+    const after = unverified === undefined ? at : at - 1
+    for await (const batch of readBatches(this.#context.store, rows, { after, length, version }, call)) {
+      const { first, events } = batch
+      const last = first + events.length - 1
       if (unverified !== undefined) {
-        if (last !== at || version > unverified) break
+        if (last !== at || batch.version > unverified) break
         unverified = undefined
         continue
       }
-      if (last > length) break
-      const batch = readBatch(key, value)
-      for (const { data } of batch.slice(batch.length - (last - at))) {
+      for (const { data } of events.slice(events.length - (last - at))) {
         state = await this.evolve(state, await versions.read(data))
       }
       at = last
     }
-    return unverified === undefined ? state : this.#replay(rows, { from: undefined, length }, call)
+    return unverified === undefined ? state : this.#replay(rows, { from: undefined, length, version }, call)
   }
 
   #snapshot(rows: StreamRows, value: Uint8Array | undefined): Snapshot<State> | undefined {

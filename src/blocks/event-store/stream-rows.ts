@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -38,6 +38,11 @@ export class StreamRows {
     this.head = utf8(`${this.#prefix}head`)
   }
 
+  /** The range of all rows of the stream, including the head row. */
+  get all(): KeyRange {
+    return prefixRange(utf8(this.#prefix))
+  }
+
   get snapshot(): Uint8Array {
     return utf8(`${this.#prefix}snapshot`)
   }
@@ -66,7 +71,13 @@ export interface Head {
   readonly snapshotAt: number
 }
 
-interface StoredEvent {
+/** The head row of a removed stream, until its other rows are deleted. Earlier releases reject it as malformed. */
+export const REMOVAL_MARKER: Uint8Array = utf8('{"isRemoving":true}')
+
+export const isRemovalMarker = (head: Uint8Array | undefined): boolean =>
+  head !== undefined && equalBytes(head, REMOVAL_MARKER)
+
+export interface StoredEvent {
   readonly at: number
   readonly data: unknown
 }

@@ -25,6 +25,8 @@ import { Contender } from '../transaction/contention/contender.ts'
 import type { OrderedAttempt, SendCommit } from '../transaction/contention/ordered-commit.ts'
 import { type PriorityTables, priorityTablesFor } from '../transaction/contention/priority-table.ts'
 import type { EventVersions } from './event-versions.ts'
+import { isRemovalOf } from './read-batches.ts'
+import { finishRemoval } from './remove-stream.ts'
 import { encodeSnapshot, fitsInCommit, type Snapshot } from './snapshot.ts'
 import type { Folded, StreamReader } from './stream-reader.ts'
 import { type Head, STREAMS, StreamRows } from './stream-rows.ts'
@@ -176,7 +178,9 @@ export class StreamWriter<State, Event> {
       // retry.
       if (before !== undefined) await this.#waitFor(before, timeoutMs, signal)
       const descriptor = { name: `decide ${this.#name}`, attributes: { 'dure.stream': stream } }
-      return await inSpan(this.#context, descriptor, () => this.#decide(stream, rows, decision))
+      return await inSpan(this.#context, descriptor, () =>
+        this.#reader.retryIfRemoved(rows, () => this.#decide(stream, rows, decision)),
+      )
     } finally {
       if (contender.hasPriority) await contender.releasePriority()
       done.resolve()
@@ -215,10 +219,14 @@ export class StreamWriter<State, Event> {
       contender.startAttempt()
       const cached = reader.cached(rows)
       const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
+      if (before.isRemoving) {
+        await finishRemoval(store, rows, call)
+        continue
+      }
       if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
-        // An earlier call with this idempotency key has committed, possibly after `before` was loaded, so load the
-        // state again and return it.
-        return reader.stateOf(rows, await reader.load(rows, call()), call)
+        const repeated = await this.#loadRepeated(rows, idempotencyRow, call)
+        if (repeated === undefined) continue
+        return reader.stateOf(rows, repeated, call)
       }
       const isFresh = before !== cached
       let events: readonly Uint8Array[]
@@ -255,7 +263,7 @@ export class StreamWriter<State, Event> {
       const result = await contender.commit(used, { comparisons, operations }, send)
       if (result?.committed) {
         const version = events.length === 0 ? before.version : result.version
-        return reader.stateOf(rows, reader.remember(rows, { ...after, version }), call)
+        return this.#committedState(rows, reader.remember(rows, { ...after, version }), call)
       }
       if (result !== undefined && claims.some(({ version }, i) => result.found[i] !== version)) {
         throw new DureError(
@@ -264,6 +272,32 @@ export class StreamWriter<State, Event> {
         )
       }
       await contender.awaitTurn(used)
+    }
+  }
+
+  /**
+   * Loads a state that includes the earlier decision with this idempotency key. Returns undefined if the key belonged
+   * to a stream that has been removed.
+   */
+  async #loadRepeated(
+    rows: StreamRows,
+    idempotencyRow: Uint8Array,
+    call: () => CallOptions,
+  ): Promise<Folded<State> | undefined> {
+    const { store } = this.#context
+    const before = await store.get(idempotencyRow, call())
+    const folded = await this.#reader.load(rows, call())
+    const after = await store.get(idempotencyRow, call())
+    return before.exists && before.version === after.version && !folded.isRemoving ? folded : undefined
+  }
+
+  /** Returns the state after a commit. A removal that overtakes its replay must not cause the decision to run again. */
+  async #committedState(rows: StreamRows, after: Folded<State>, call: () => CallOptions): Promise<State> {
+    try {
+      return await this.#reader.stateOf(rows, after, call)
+    } catch (error) {
+      if (!isRemovalOf(rows, error)) throw error
+      return (await this.#reader.current(rows, call)).state
     }
   }
 

@@ -5,12 +5,13 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
 import { hiddenError } from '../service/incoming/hidden-error.ts'
 import type { Tx } from '../transaction/tx.ts'
+import type { HoldRetention } from './retention.ts'
 
 /**
- * The request headers of try-confirm-cancel: one identifies the hold (the tentative reservation), and the other the
- * phase.
+ * The request headers of try-confirm-cancel: the key of the hold (the tentative reservation), the phase, and the
+ * retention if the reservation has `keepMs`.
  */
-export const holdHeaders = { key: 'dure-hold', phase: 'dure-phase' } as const
+export const holdHeaders = { key: 'dure-hold', phase: 'dure-phase', retention: 'dure-retention' } as const
 
 export type Phase = 'cancel' | 'confirm' | 'try'
 
@@ -37,19 +38,34 @@ type HoldState = 'cancelled' | 'confirmed' | 'tried'
 export interface HoldResponse {
   readonly status: number
   readonly text: string
+  /** Set if a confirm request was acknowledged without a record of its hold. */
+  readonly isExpired?: true
 }
 
-/** How long a confirmed or cancelled hold is remembered, so that delayed requests are rejected. */
+/** How long a confirmed or cancelled hold is remembered by default, so that delayed requests are rejected. */
 const RETENTION_MS = 7 * 24 * 60 * 60_000
+
+const LATE_TRY: HoldResponse = {
+  status: 409,
+  text: 'the try arrived long after its reservation timed out: if it was not delayed, synchronize the clocks of both services',
+}
+
+/** Only a hold that was placed is confirmed, and its record cannot expire until then. So this request is a repeat. */
+const LATE_CONFIRM: HoldResponse = { status: 200, text: 'confirmed', isExpired: true }
 
 /** Returns the request handler of a participant in try-confirm-cancel. */
 export function holdHandler<Body>(
   dure: Store,
   holder: Holder<Body>,
   onError?: (status: number, error: unknown) => void,
-): (key: string | undefined, phase: string | undefined, body: Body) => Promise<HoldResponse> {
+): (
+  key: string | undefined,
+  phase: string | undefined,
+  body: Body,
+  retention?: HoldRetention,
+) => Promise<HoldResponse> {
   const states = new Keyspace<HoldState>(dure.store, 'dure-holds')
-  return async (key, phase, provided) => {
+  return async (key, phase, provided, retention) => {
     const body = copyValue(provided)
     if (!key || !isPhase(phase)) {
       return {
@@ -60,13 +76,17 @@ export function holdHandler<Body>(
     try {
       return await dure.transact(async (tx) => {
         const { value: before } = await tx.get(states, key)
+        if (before === undefined && retention?.mayHaveExpired()) {
+          if (phase === 'try') return LATE_TRY
+          if (phase === 'confirm') return LATE_CONFIRM
+        }
         const next = transition(phase, before)
         if (typeof next === 'object') return next
         // If a cancel request arrives before its try request, skip the handler; the recorded state will reject the late
         // try. The handler gets a copy of the body, so that a retry of the transaction does not see this attempt's
         // mutations.
         if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, copyValue(body), key)
-        tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: RETENTION_MS })
+        tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: retention?.ttlMs() ?? RETENTION_MS })
         return { status: 200, text: next }
       })
     } catch (error) {

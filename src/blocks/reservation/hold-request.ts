@@ -10,6 +10,7 @@ import type { BlockRuntime } from '../core/block-context.ts'
 import { networkErrorMessage, wasNotSent } from '../service/network-error.ts'
 import { routeOf } from '../service/route.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
+import { type Retention, retentionHeader } from './retention.ts'
 
 /** These 4xx statuses mean that the participant is busy, not that it declines. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 425, 429])
@@ -21,6 +22,7 @@ export interface HoldRequest {
   readonly url: string
   readonly body: unknown
   readonly key: string
+  readonly retention: Retention | undefined
   readonly timeoutMs: number
   /** Called for a failure that proves that the request did not reach the participant's handler. */
   readonly onUnreached?: () => void
@@ -62,7 +64,7 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
 
 async function post(
   fetch: NonNullable<BlockRuntime['fetch']>,
-  { phase, url, body = null, key, timeoutMs }: HoldRequest,
+  { phase, url, body = null, key, retention, timeoutMs }: HoldRequest,
   span: OptionalSpan,
 ): Promise<FinalResponse> {
   // Express rejects the body `null`, and Fastify rejects a content type without a body.
@@ -70,6 +72,7 @@ async function post(
     ...(body !== null && { 'content-type': 'application/json' }),
     [holdHeaders.key]: encodeURIComponent(key),
     [holdHeaders.phase]: phase,
+    ...(retention && { [holdHeaders.retention]: retentionHeader(retention) }),
   })
   injectTraceHeaders(span, headers)
   const json = body === null ? null : JSON.stringify(body)

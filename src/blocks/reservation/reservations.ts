@@ -23,6 +23,7 @@ import { sendMessage } from '../saga/storage/update-saga.ts'
 import { withUnknownOutcome } from '../service/network-error.ts'
 import { describedUrl } from '../service/service-rows.ts'
 import { type HoldRequest, requestHold } from './hold-request.ts'
+import { type Retention, retentionOf } from './retention.ts'
 import { Tries, type TryChain } from './tries.ts'
 
 const SAGA = 'dure-reserve'
@@ -40,6 +41,21 @@ const CAUGHT_TRY_SHARE = 0.1
 const POLL_MS = 250
 /** How long a failed reservation waits for its cancellations. They continue in the background after that. */
 const CANCEL_WAIT_MS = 3_000
+
+export interface ReserveOptions extends CallOptions {
+  /**
+   * How long the ended reservation and the participants' records of its holds are remembered (default a week). After
+   * that, the same id makes a new reservation. It must be at least `timeoutMs` plus 4 minutes.
+   */
+  readonly keepMs?: number | undefined
+}
+
+/** The stored input of the coordinating saga. */
+interface Terms {
+  /** The deadline of the reservation. */
+  readonly untilMs: number
+  readonly retention?: Retention
+}
 
 /** The argument of the function that is passed to `dure.reserve`. */
 export interface Reserving {
@@ -96,19 +112,22 @@ type CoordinatorMessage = Branch | Decision
  */
 export class Reservations {
   readonly #context: BlockContext
-  readonly #saga: Saga<{ readonly untilMs: number }, 'cancel' | 'confirm'>
+  readonly #saga: Saga<Terms, 'cancel' | 'confirm'>
   /** The number of retries in flight, by URL. */
   readonly #retries = new Map<string, number>()
   #worker: AsyncDisposable | undefined
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
-    this.#saga = new Saga(context, session, SAGA, (steps, { untilMs }) => this.#coordinate(steps, untilMs))
+    this.#saga = new Saga(context, session, SAGA, (steps, terms) => this.#coordinate(steps, terms))
   }
 
   /** Starts the coordinator's worker, which also finishes the reservations of processes that have died. */
   work(): void {
-    this.#worker ??= this.#saga[internal].workInBackground(CONCURRENCY)
+    this.#worker ??= this.#saga[internal].workInBackground(
+      CONCURRENCY,
+      (terms) => (terms as Terms | undefined)?.retention?.keepMs,
+    )
   }
 
   /** Stops the worker. Other processes resume its reservations. */
@@ -116,21 +135,30 @@ export class Reservations {
     await this.#worker?.[Symbol.asyncDispose]()
   }
 
-  run(id: string, body: (parts: Reserving) => unknown, options: CallOptions = {}): Promise<void> {
+  run(id: string, body: (parts: Reserving) => unknown, options: ReserveOptions = {}): Promise<void> {
     return inSpan(this.#context, { name: 'reserve' }, () => this.#run(id, body, options))
   }
 
-  async #run(id: string, body: (parts: Reserving) => unknown, options: CallOptions): Promise<void> {
+  async #run(id: string, body: (parts: Reserving) => unknown, options: ReserveOptions): Promise<void> {
     if (typeof body !== 'function')
       refuseArgument(`the body of the reservation is ${described(body)}`, 'pass a function')
     const misplaced = { tx: 'a reservation calls other services, and cannot join a transaction' }
-    checkOptionNames(this.#context, options, { call: 'dure.reserve', names: callNames, misplaced })
-    validateCallOptions(options)
+    checkOptionNames(this.#context, options, {
+      call: 'dure.reserve',
+      names: { ...callNames, keepMs: true },
+      misplaced,
+    })
+    const { keepMs, ...call } = options
+    validateCallOptions(call)
     const { timeoutMs = TIMEOUT_MS, signal } = options
-    this.work()
     const untilMs = this.#nowMs() + timeoutMs
-    const run = await this.#saga.start({ untilMs }, { id, timeoutMs, signal })
-    const needed = run.isDuplicate ? undefined : await this.#decide(run, body, untilMs, signal)
+    const terms: Terms = {
+      untilMs,
+      ...(keepMs !== undefined && { retention: retentionOf(keepMs, { timeoutMs, untilMs }) }),
+    }
+    this.work()
+    const run = await this.#saga.start(terms, { id, timeoutMs, signal })
+    const needed = run.isDuplicate ? undefined : await this.#decide(run, body, terms, signal)
     const decision = await this.#decisionOf(run, needed, timeoutMs, signal).catch((error: unknown) => {
       throw withUnknownOutcome(error)
     })
@@ -142,11 +170,11 @@ export class Reservations {
   async #decide(
     run: SagaRun,
     body: (parts: Reserving) => unknown,
-    untilMs: number,
+    { untilMs, retention }: Terms,
     signal: AbortSignal | undefined,
   ): Promise<readonly Place[] | undefined> {
     const send = (message: CoordinatorMessage, key: string): Promise<void> =>
-      this.#send(run.id, message, key, untilMs)
+      this.#send(run, message, key, untilMs)
     const isOver = new AbortController()
     const sends: Promise<unknown>[] = []
     const tries = new Tries(this.#context.runtime)
@@ -186,14 +214,17 @@ export class Reservations {
       if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
       const startMs = this.#nowMs()
       possibleHolds++
-      await this.#try(branch, holdKey(run.id, place), {
-        untilMs,
-        // A hung participant must leave time for its alternative.
-        tryUntilMs: startMs + (timeoutMs ?? (chain.hasCatch ? (untilMs - startMs) / 2 : Infinity)),
-        givesUp: (atMs) =>
-          isOver.signal.aborted || (chain.hasCatch && atMs > startMs + (timeoutMs ?? caughtTryMs)),
-        onUnreached: () => unreached.push(place),
-      }).catch((error: unknown) => {
+      await this.#try(
+        { url, body: branch.body, key: holdKey(run.id, place), retention },
+        {
+          untilMs,
+          // A hung participant must leave time for its alternative.
+          tryUntilMs: startMs + (timeoutMs ?? (chain.hasCatch ? (untilMs - startMs) / 2 : Infinity)),
+          givesUp: (atMs) =>
+            isOver.signal.aborted || (chain.hasCatch && atMs > startMs + (timeoutMs ?? caughtTryMs)),
+          onUnreached: () => unreached.push(place),
+        },
+      ).catch((error: unknown) => {
         possibleHolds--
         throw error
       })
@@ -254,10 +285,11 @@ export class Reservations {
    * dated after its deadline, and that participant's hold would then never be cancelled. An undated message is missed
    * only if the saga has already stopped waiting, which `#isLate` detects.
    */
-  async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
+  async #send(run: SagaRun, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
-    if (!(await sendMessage(this.#context, SAGA, id, { name: 'told', data: message }, { key, timeoutMs })))
-      throw alreadyDecided(id)
+    const call = { key, timeoutMs, identity: run[internal].identity }
+    if (!(await sendMessage(this.#context, SAGA, run.id, { name: 'told', data: message }, call)))
+      throw alreadyDecided(run.id)
   }
 
   /**
@@ -303,8 +335,7 @@ export class Reservations {
   }
 
   async #try(
-    { url, body }: Branch,
-    key: string,
+    hold: Pick<HoldRequest, 'url' | 'body' | 'key' | 'retention'>,
     { untilMs, tryUntilMs, givesUp, onUnreached }: TryRetries,
   ): Promise<void> {
     const { runtime } = this.#context
@@ -314,10 +345,8 @@ export class Reservations {
       leftMs = untilMs - this.#nowMs()
       const timeoutMs = Math.max(1, Math.min(REQUEST_TIMEOUT_MS, leftMs, tryUntilMs - this.#nowMs()))
       return requestHold(runtime, {
+        ...hold,
         phase: 'try',
-        url,
-        body,
-        key,
         timeoutMs,
         onUnreached: () => unreachedCount++,
       })
@@ -338,7 +367,7 @@ export class Reservations {
    * The coordinating saga's function: collects the participants and the decision, and then confirms or cancels at each
    * participant.
    */
-  async #coordinate(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
+  async #coordinate(steps: Steps, { untilMs, retention }: Terms): Promise<'cancel' | 'confirm'> {
     const parts = new Map<Place, Branch>()
     let decided: Decision | undefined
     for (let count = 1; decided === undefined; count++) {
@@ -363,6 +392,7 @@ export class Reservations {
           url,
           body,
           key: holdKey(steps.id, place),
+          retention,
           timeoutMs: REQUEST_TIMEOUT_MS,
         }
         const send = ({ attempt }: Step) =>

@@ -1,6 +1,7 @@
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
@@ -67,6 +68,11 @@ export class SagaRun<Result = unknown> {
     this.#saga = saga
     this.id = id
     this.isDuplicate = isDuplicate
+  }
+
+  /** Lets reservations address this run, and not a later one with the same id. */
+  get [internal](): { readonly identity: string | undefined } {
+    return { identity: this.#identity }
   }
 
   /**

@@ -320,24 +320,28 @@ export class Saga<Input = unknown, Result = unknown> {
         attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
       // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
       // at the application's request.
-      workInBackground: (concurrency) => {
-        const worker = this.#startWorker({ concurrency })
+      workInBackground: (concurrency, keepMsOf) => {
+        const worker = this.#startWorker({ concurrency }, keepMsOf)
         return { [Symbol.asyncDispose]: () => worker.stop() }
       },
     }
   }
 
-  #startWorker({
-    concurrency = CONCURRENCY,
-    graceMs = DEFAULT_GRACE_MS,
-    onTrouble,
-    replayEachStep = false,
-  }: SagaWorkOptions): SagaWorker {
+  #startWorker(
+    {
+      concurrency = CONCURRENCY,
+      graceMs = DEFAULT_GRACE_MS,
+      onTrouble,
+      replayEachStep = false,
+    }: SagaWorkOptions,
+    keepMsOf?: SagaDefinition['keepMsOf'],
+  ): SagaWorker {
     checkWorkLimits({ concurrency })
     const definition: SagaDefinition = {
       name: this.name,
       version: this.#version,
       keepMs: this.#keepMs,
+      keepMsOf,
       onError: this.#onError,
       concurrency,
       perKey: this.#type.keys.perKey,

@@ -40,8 +40,9 @@ export interface SagaHandle<Input = unknown>
   /**
    * Starts a worker for this saga on behalf of another Dure feature, without the application calling `saga.work`.
    * Unlike `work`, it does not check permissions first: it reports a missing role, and keeps retrying.
+   * `keepMsOf` gives a run its own retention, from its stored input.
    */
-  workInBackground(concurrency: number): AsyncDisposable
+  workInBackground(concurrency: number, keepMsOf?: (input: unknown) => number | undefined): AsyncDisposable
 }
 
 interface NewSaga {

@@ -13,6 +13,8 @@ export interface SagaDefinition {
   readonly name: string
   readonly version: number
   readonly keepMs: number
+  /** Overrides `keepMs` for a top-level run, given its stored input. */
+  readonly keepMsOf: ((input: unknown) => number | undefined) | undefined
   readonly concurrency: number
   readonly perKey: PerKey | undefined
   /** Whether the function is replayed after each step, to check that it is deterministic. */

@@ -1,4 +1,4 @@
-import { utf8 } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
@@ -373,9 +373,11 @@ export class SagaRunner {
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
     const { run, claimed } = journal
     const endedAt = Math.ceil(this.#context.runtime.clock.wallMs())
+    const keepMs =
+      this.#definition.keepMsOf?.(JSON.parse(text(journal.input)).input) ?? this.#definition.keepMs
     // `dueAt` is when `EndedSagas` next processes this saga. A top-level saga is due for removal when its retention
     // expires. A child saga is due immediately, so that its parent is notified.
-    const dueAt = run.parent === undefined ? endedAt + this.#definition.keepMs : endedAt
+    const dueAt = run.parent === undefined ? endedAt + keepMs : endedAt
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)
     eager?.ending()
