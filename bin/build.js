@@ -1,10 +1,7 @@
-// `npm run build`: writes dist/ from src/, replacing any earlier build. CONTRIBUTING.md describes the layout.
-import { rmSync } from 'node:fs'
-import { bundle } from './package/bundle.js'
+// `npm run build`: builds the checkout with declarations, for a project that links to it. CONTRIBUTING.md describes the layout.
+import { restoreForwarders } from './checkout/current-build.cjs'
 import { writeDeclarations } from './package/declarations.js'
 import { dist } from './package/layout.js'
-import { writeLicences } from './package/licences.js'
 
-rmSync(dist, { recursive: true, force: true })
-const [moduleIds] = await Promise.all([bundle(), writeDeclarations()])
-writeLicences(moduleIds)
+await writeDeclarations(dist)
+restoreForwarders()

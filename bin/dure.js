@@ -1,12 +1,10 @@
 #!/usr/bin/env node
-// The `dure` command. In a checkout it runs the TypeScript sources under Node 24; in the published package, `dist/`.
-import { join } from 'node:path'
-import { isCheckout, root } from './paths.js'
+// The `dure` command. In a checkout it runs the current build under Node 24; in the published package, `dist/`.
+import { isCheckout } from './paths.js'
 
-const args = process.argv.slice(2)
 if (isCheckout) {
-  const { launch } = await import('./launch.js')
-  await launch(join(root, 'src/cli/main.ts'), args, { startsOften: true })
+  const { launchCommand } = await import('./launch.js')
+  await launchCommand(process.argv.slice(2))
 } else {
   const [major, minor] = process.versions.node.split('.').map(Number)
   if (!(major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 15))) {

@@ -1,12 +1,14 @@
 // Runs a script under Node 24, wherever that is. Plain JavaScript for any Node from 20 on.
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { constants } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ensureInstalled } from './install.js'
 import { arePagesBuilt } from './pages.js'
 import { root } from './paths.js'
+import { usesSources } from './use-sources.js'
 
 const MAJOR_NEEDED = 24
 
@@ -33,21 +35,31 @@ async function keepCompiledCode() {
 export async function launch(script, args, { startsOften = false } = {}) {
   ensureInstalled()
   ensurePagesBuilt()
+  if (!usesSources()) ensureBuilt()
   if (startsOften) await keepCompiledCode()
-  await importSources()
   await run(script, args)
 }
 
-/** Makes 'dure' resolve to the sources, in this process and in those that it starts. */
-async function importSources() {
-  const hook = new URL('./import-sources.js', import.meta.url).href
-  const options = process.env.NODE_OPTIONS ?? ''
-  if (!options.includes(hook)) process.env.NODE_OPTIONS = `${options} --import=${hook}`.trim()
-  await import(hook)
+/** Runs the `dure` command. */
+export async function launchCommand(args) {
+  if (usesSources()) return launch(join(root, 'src/cli/main.ts'), args, { startsOften: true })
+  ensureInstalled()
+  await keepCompiledCode()
+  await run(join(ensureBuilt(), 'cli/main.cjs'), args)
+}
+
+/** Returns the folder of the current build. Ends the process with a message if the sources cannot be built. */
+export function ensureBuilt() {
+  try {
+    return createRequire(import.meta.url)('./checkout/current-build.cjs').currentBuild()
+  } catch (error) {
+    process.stderr.write(`dure: ${error.message}\n`)
+    process.exit(1)
+  }
 }
 
 /** Bundles the browser pages if a source has changed. Ends the process with a message when that fails. */
-export function ensurePagesBuilt() {
+function ensurePagesBuilt() {
   if (arePagesBuilt()) return
   const node = findNode()
   const { status, signal, error } = spawnSync(node, [join(root, 'bin/build-pages.js')], {

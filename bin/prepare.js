@@ -1,15 +1,24 @@
-// What npm runs when Dure is installed from its sources, by a git URL or a folder: they come without dist/, and the program that
-// installs them needs it. The checkout's own `npm ci` only needs the page bundles. Plain JavaScript for any Node from 20 on.
+// What npm runs after it has installed the checkout's packages, and when another project installs Dure from a git URL or a folder.
+// Plain JavaScript for any Node from 20 on.
 import { realpathSync } from 'node:fs'
-import { join } from 'node:path'
-import { ensurePagesBuilt, launch } from './launch.js'
+import { isAbsolute, join } from 'node:path'
+import { ensureBuilt, launch } from './launch.js'
 import { root } from './paths.js'
+import { useSources } from './use-sources.js'
 
-const { npm_config_local_prefix: project, npm_config_global: isGlobal, npm_command: command } = process.env
+const { env } = process
+const { npm_config_local_prefix: project, npm_command: command } = env
 const isOwnInstall = project !== undefined && realpathSync(project) === realpathSync(root)
-const isForOthers = isGlobal === 'true' || command === 'link'
-// `npm pack` and `npm publish` have built by `prepack`.
-const isBuilt = command === 'pack' || command === 'publish'
+const isForOthers = env.npm_config_global === 'true' || command === 'link'
+// npm sets `npm_package_dev` for a folder that it links to, and an absolute `npm_package_resolved` for one that it copies.
+const isLinked = env.npm_package_dev !== undefined && !isAbsolute(env.npm_package_resolved ?? '')
+// `npm pack` and `npm publish` build in `prepack`. A build that installs missing packages continues afterwards.
+const isBuiltByCaller = command === 'pack' || command === 'publish' || env.DURE_BUILDING !== undefined
 
-if (!isBuilt && (!isOwnInstall || isForOthers)) await launch(join(root, 'bin/build.js'), [])
-else ensurePagesBuilt()
+if (isBuiltByCaller) process.exit(0)
+if (isOwnInstall && !isForOthers) {
+  ensureBuilt()
+} else {
+  await useSources()
+  await launch(join(root, isLinked ? 'bin/build.js' : 'bin/prepack.js'), [])
+}

@@ -76,7 +76,7 @@ function install(directory: string): void {
 
 function run(cwd: string, args: readonly string[]): { readonly wallMs: number; readonly cpuMs: number } {
   const [cpuBeforeMs, beganMs] = [childrenCpuMs(), performance.now()]
-  execFileSync(process.execPath, args, { cwd })
+  execFileSync(process.execPath, args, { cwd, env: { ...process.env, NODE_OPTIONS: undefined } })
   return { wallMs: performance.now() - beganMs, cpuMs: childrenCpuMs() - cpuBeforeMs }
 }
 

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { brotliCompressSync } from 'node:zlib'
 import { rolldown } from 'rolldown'
 import { esmEntries } from './esm-entries.js'
-import { dist, entryNames, manifest, src } from './layout.js'
+import { entryNames, manifest, src } from './layout.js'
 
 const INSTALLED = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
 /** Hono is a peer dependency only for the types of `dure/hono`. Dure's servers run on their own, bundled copy. */
@@ -36,8 +36,8 @@ const OUTPUT = {
   minifyInternalExports: false,
 }
 
-/** Writes the JavaScript, and returns the paths of all files that it was built from. */
-export async function bundle() {
+/** Writes the JavaScript into `dist`, and returns the paths of all files that it was built from. */
+export async function bundle(dist, { compressesPages = true } = {}) {
   const names = [...entryNames.map((name) => `entries/${name}`), 'cli/main', 'cli/program']
   await using build = await rolldown({
     ...INPUT,
@@ -48,7 +48,7 @@ export async function bundle() {
       relocate(),
       readCommandIndex,
       importKafka,
-      compressPages,
+      compressesPages && compressPages,
       assignExports,
       esmEntries,
     ],
@@ -59,7 +59,7 @@ export async function bundle() {
     entryFileNames: '[name].cjs',
     chunkFileNames: 'chunks/[name].cjs',
   })
-  await writeCommandIndex()
+  await writeCommandIndex(dist)
   return output.flatMap((file) => file.moduleIds ?? [])
 }
 
@@ -126,7 +126,7 @@ const readCommandIndex = {
 }
 
 /** Asks the built command line for its commands, so that it can later load only the one that runs: see src/cli/commands.ts. */
-async function writeCommandIndex() {
+async function writeCommandIndex(dist) {
   const index = await createRequire(import.meta.url)(join(dist, 'cli/program.cjs')).indexCommands()
   writeFileSync(join(dist, 'cli', COMMAND_INDEX), `exports.commandIndex = ${JSON.stringify(index)}\n`)
 }

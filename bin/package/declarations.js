@@ -5,13 +5,14 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { root } from '../paths.js'
-import { dist, entryNames } from './layout.js'
+import { entryNames } from './layout.js'
 import { reachableDeclarations } from './reachable-declarations.js'
 
-export async function writeDeclarations() {
+export async function writeDeclarations(dist) {
   const emitted = mkdtempSync(join(tmpdir(), 'dure-declarations-'))
   try {
     await emit(emitted)
+    rmSync(join(dist, 'types'), { recursive: true, force: true })
     copyReachable(emitted, join(dist, 'types'))
   } finally {
     rmSync(emitted, { recursive: true, force: true })

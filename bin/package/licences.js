@@ -3,11 +3,10 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pageInputs, pages } from '../pages.js'
 import { root } from '../paths.js'
-import { dist } from './layout.js'
 
 const PACKAGE_FOLDER = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/
 
-export function writeLicences(moduleIds) {
+export function writeLicences(dist, moduleIds) {
   const inPages = pages.flatMap(pageInputs).map((path) => join(root, path))
   const folders = [...moduleIds, ...inPages].flatMap((path) => path.match(PACKAGE_FOLDER)?.[0] ?? [])
   const notices = [...new Set(folders)].sort().map(noticeOf)
