@@ -242,10 +242,12 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     for (const idempotencyKey of ['k', 'k', 'l'])
       await carts.decide('a', () => [{ type: 'added' }], { idempotencyKey })
     await consumes(carts)
+    await carts.decide('b', () => [{ type: 'added' }])
+    expect(await carts.remove('b')).toBe(true)
   },
   async 'reader:+stream/carts'(dure) {
     expect((await cartsOf(dure).get('a')).state).toBe(2)
-    expect(await collect(cartsOf(dure).read({ follow: false }))).toHaveLength(2)
+    expect(await collect(cartsOf(dure).read({ follow: false }))).toHaveLength(3)
   },
   async 'writer:+projection/totals reader:+topic/sales'(dure) {
     const { cursor } = await node.admin.topic('sales').publish(1)
@@ -266,6 +268,7 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
   async participant(dure) {
     const url = await serve(new Hono().post('/', participant(dure, holder)))
     await node.admin.reserve('o-2', (parts) => parts.try(url))
+    await dure.reserve('o-3', (parts) => parts.try(url), { keepMs: 600_000 })
   },
   async 'writer:+request/*'(dure) {
     let runs = 0

@@ -6,6 +6,7 @@ import { type Dure, open } from '../../src/entries/index.ts'
 import { callApi } from '../../src/server/api/blocks/testing/call-api.ts'
 import { type SecuredNode, startSecuredNode } from '../access/secured-node.ts'
 import { consumerOf, remoteSuite } from './remote-suite.ts'
+import { streamRemovalSuite } from './stream-removal-suite.ts'
 import { topicSuite } from './topic-suite.ts'
 
 const PATIENT = { timeout: 60_000 }
@@ -21,6 +22,7 @@ describe('topics in a directory', PATIENT, () => {
     rmSync(directory, { recursive: true })
   })
   topicSuite(() => dure)
+  streamRemovalSuite(() => dure)
   remoteSuite(() => dure)
 })
 
@@ -31,6 +33,7 @@ describe('topics on a cluster', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => node.stop())
   topicSuite(() => node.admin)
+  streamRemovalSuite(() => node.admin)
   remoteSuite(
     () => node.admin,
     async () =>

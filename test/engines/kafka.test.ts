@@ -102,6 +102,8 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
     await expect.poll(async () => (await sizes.get('cart-9')).value, { timeout: 60_000 }).toBe(5)
     // Event stores need a total order, so they stay in the store instead of Kafka.
     expect((await log.extent('carts')).end).toEqual([0, 0, 0])
+    expect(await carts.remove('cart-9')).toBe(true)
+    expect(await carts.trim({ upTo: '2' })).toBe(2)
   })
 
   const eventOf = (key: string, data = '1') => ({ id: key, key, timeMs: 0, data: utf8(data) })

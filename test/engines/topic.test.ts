@@ -4,6 +4,7 @@ import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, type Event, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { remoteSuite } from '../blocks/remote-suite.ts'
+import { streamRemovalSuite } from '../blocks/stream-removal-suite.ts'
 import { never, topicSuite } from '../blocks/topic-suite.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
@@ -20,6 +21,7 @@ describe.runIf(requirePostgres())('topics on PostgreSQL', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   topicSuite(() => dure)
+  streamRemovalSuite(() => dure)
   remoteSuite(
     () => dure,
     () => open({ engine: postgres({ url: server.url }) }),
@@ -59,6 +61,7 @@ describe.runIf(requireEtcd())('topics on etcd', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   topicSuite(() => dure)
+  streamRemovalSuite(() => dure)
   remoteSuite(
     () => dure,
     () => connect(),

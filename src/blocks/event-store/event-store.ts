@@ -1,5 +1,4 @@
-import type { Names } from '../../foundation/check-names.ts'
-import { checkNames } from '../../foundation/check-names.ts'
+import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
@@ -63,6 +62,14 @@ const storeNames: Names<EventStoreOptions<unknown, unknown>> = {
   evolve: 'pass a function that returns the next state',
   snapshot: true,
   upcast: true,
+}
+
+const UNCONDITIONAL =
+  'a removal is unconditional; first close the stream with a decision that has this option'
+const notInRemovals: Misplaced = {
+  tx: 'a removal takes several commits, and cannot join a transaction',
+  ifLength: UNCONDITIONAL,
+  holding: UNCONDITIONAL,
 }
 
 /**
@@ -186,7 +193,11 @@ export class EventStore<State, Event> {
    * the remaining rows. `timeoutMs` applies to each request, because a long stream takes many.
    */
   async remove(stream: string, options: CallOptions = {}): Promise<boolean> {
-    checkNames('the options of eventStore.remove', options, callNames)
+    checkOptionNames(this.#context, options, {
+      call: 'eventStore.remove',
+      names: callNames,
+      misplaced: notInRemovals,
+    })
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
     this.#reader.forget(rows)

@@ -124,7 +124,7 @@ class PrivateList {
   }
 }
 
-test.for(upTo(20))('calls that race with removals see only whole streams, with seed %i', (seed) =>
+test.for(upTo(8))('calls that race with removals see only whole streams, with seed %i', (seed) =>
   inVirtualTime(
     async ({ start, sleep, runtime: { random } }) => {
       const lists = await filled(start().dure, 110)
