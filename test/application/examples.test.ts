@@ -69,7 +69,7 @@ describe.for([
   { card: 'empty', active: [0, 0, 0] },
 ])('a trip with a card that is $card books everything or nothing', ({ card, active }) => {
   const services = ['hotel', 'airline', 'bank']
-  const trip = { guest: 'alice', card }
+  const trip = { id: 'alice', guest: 'alice', card }
   const check = async (dure: TestDure): Promise<void> => {
     const bookings = await Promise.all(services.map((name) => collect(bookingsOf(dure, name).list())))
     expect(bookings.map((rows) => rows.filter(({ value }) => !value.isCancelled).length)).toEqual(active)
