@@ -1,24 +1,12 @@
-/** One process of the shop: `node bin/run.js examples/shop/service.ts payment --port 9003 --connect 127.0.0.1:7001`. */
-import { once } from 'node:events'
+/** Runs one service: `node bin/run.js examples/shop/service.ts payment --port 9003 --connect 127.0.0.1:7001`. */
 import { parseArgs } from 'node:util'
-import { serve } from '@hono/node-server'
-import { Hono } from 'hono'
-import { idempotent } from '../../src/entries/hono.ts' // 'dure/hono'
-import { sendTraces } from '../../src/entries/index.ts' // 'dure'
-import { kafka } from '../../src/entries/kafka.ts' // 'dure/engines/kafka'
-import { historyService } from './history-service.ts'
-import { orderService } from './order-service.ts'
-import { paymentService } from './payment-service.ts'
-import { sendTracesBySdk } from './sdk-traces.ts'
-import { openAt } from './store.ts'
-import { userService } from './user-service.ts'
-
-const services = new Map([
-  ['user', userService],
-  ['order', orderService],
-  ['payment', paymentService],
-  ['history', historyService],
-])
+import { sendTraces } from 'dure'
+import { idempotent } from 'dure/hono'
+import { limitBody, listen, loopbackOnly, newApp } from './common/http.ts'
+import { retryDuringOutage } from './common/outage.ts'
+import { serviceNames } from './common/service.ts'
+import { lineLogger, openStore } from './common/store.ts'
+import { services } from './services.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -34,28 +22,39 @@ const { values, positionals } = parseArgs({
     sdk: { type: 'boolean' },
   },
 })
-const [name = ''] = positionals
-const start = services.get(name)
-if (start === undefined)
-  throw new Error(`there is no service "${name}": choose ${[...services.keys()].join(' or ')}`)
+const name = serviceNames.find((each) => each === positionals[0])
+if (name === undefined) {
+  console.error(`there is no service "${positionals[0] ?? ''}": choose one of ${serviceNames.join(', ')}`)
+  process.exit(64)
+}
 
-const events = values.kafka && kafka({ brokers: values.kafka })
+// A service that the demo has started does not outlive it.
+process.on('disconnect', () => process.exit())
+
 if (values.traces !== undefined) {
-  if (values.sdk) sendTracesBySdk(name, values.traces)
+  if (values.sdk) (await import('./common/sdk-traces.ts')).sendTracesBySdk(name, values.traces)
   else sendTraces({ service: name, url: values.traces })
 }
-const dure = await openAt(values.connect, { ...(events && { events }), tracing: values.traces !== undefined })
-const { app: ofService, subscriptions } = await start(dure)
-// Continues the caller's trace while the request is handled.
-const app = new Hono().use(idempotent(dure)).route('/', ofService)
-const server = serve({ fetch: app.fetch, port: Number(values.port), hostname: '127.0.0.1' }, ({ port }) => {
-  if (process.send) process.send({ port })
-  else console.log(`the ${name} service is at http://127.0.0.1:${port}`)
+const dure = await openStore(values, {
+  tracing: values.traces !== undefined,
+  logger: lineLogger(console.error),
 })
+const service = await retryDuringOutage(() => services[name](dure))
 
-// Exits with the parent process, or on request. On request, it first hands over its events.
-await Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT'), once(process, 'disconnect')])
+// `idempotent` also continues the caller's trace, and applies its deadline.
+const app = newApp().use(loopbackOnly, limitBody, idempotent(dure, { name })).route('/', service.app)
+app.get('/health', async (c) => {
+  const health = await dure.health()
+  return c.json(health, health.connection.state === 'up' ? 200 : 503)
+})
+const { server, url } = await listen(app, Number(values.port))
+await Promise.all(service.workers.map((start) => retryDuringOutage(start)))
+const registration = await retryDuringOutage(() => dure.service(name).register({ url }))
+if (process.send) process.send({ url })
+else console.log(`the ${name} service is at ${url}`)
+
+await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve))
+await registration[Symbol.asyncDispose]()
 server.close()
-await Promise.all(subscriptions.map((subscription) => subscription[Symbol.asyncDispose]()))
 await dure.close()
 process.exit()

@@ -28,6 +28,7 @@ import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { renderTable } from '../../terminal/table.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
+import { requireProgram } from '../child-process/child-launcher.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { serveDashboard } from '../dashboard/serve-dashboard.ts'
 import { IMPORT_CONCURRENCY } from '../import/import-command.ts'
@@ -39,6 +40,7 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { startWithFirstUser } from '../user/first-user.ts'
 import { requireFreePorts } from './free-ports.ts'
+import { runBesideCluster } from './up-program.ts'
 
 interface UpOptions {
   readonly nodes?: number
@@ -52,6 +54,8 @@ interface UpOptions {
   readonly tracesShare?: string
   readonly webhook?: string
   readonly readOnly?: boolean
+  /** The program to run beside the cluster, and its arguments. Empty if there is none. */
+  readonly program: readonly string[]
 }
 
 const NODES = 5
@@ -70,8 +74,10 @@ export function addUpCommand(program: Command, context: CommandContext): void {
     ['dure up', 'five nodes in ./data/local'],
     ['dure up --nodes 3 --directory ./data/three --base-port 9000', 'a second cluster'],
     ['dure up --import places.json --key "{country}/{name}"', 'start and import a file'],
+    ['dure up -- node app.js', 'also run a program'],
   ])
     .description('run a local cluster until Ctrl-C')
+    .argument('[program...]', 'a program to run once the cluster is ready; it gets DURE_CONNECT')
     .option(
       '--nodes <number>',
       `number of nodes in a new cluster (default: ${NODES})`,
@@ -101,11 +107,12 @@ export function addUpCommand(program: Command, context: CommandContext): void {
     )
     .option('--webhook <url>', 'URL that receives alerts: lost majority, diverged replicas, dead letters')
     .option('--read-only', "refuse every change on the dashboard's port; the nodes still accept changes")
-    .action((own, command) => up(context, own, command.optsWithGlobals()))
+    .action((words, own, command) => up(context, { ...own, program: words }, command.optsWithGlobals()))
 }
 
 async function up(context: CommandContext, own: UpOptions, options: GlobalOptions): Promise<void> {
   checkOptions(own)
+  if (own.program[0] !== undefined) requireProgram(own.program[0])
   const directory = resolve(options.directory)
   requireClusterDirectory(options.directory)
   const lock = await lockDirectory(directory)
@@ -185,7 +192,12 @@ async function run(
     if (own.firstUser !== undefined) await startWithFirstUser(context, own.firstUser, peers, options)
     if (own.import !== undefined) await importOnce(context, nodes, own.import, own.key!, options)
     if (!interrupted.aborted) showWhatNext(context, nodes, own, options)
-    await Promise.race([untilAborted(interrupted), supervisor.stoppedByCommand])
+    const stopping = Promise.race([untilAborted(interrupted), supervisor.stoppedByCommand])
+    if (own.program.length > 0 && !interrupted.aborted) {
+      const cluster = { directory, basePort: file.basePort, nodes, dashboardPort: dashboard?.port, stopping }
+      await runBesideCluster(context, own.program, cluster)
+    }
+    await stopping
   } finally {
     if (isUp) say(context, `\n${stderr('quiet', 'stopping …')}`)
     await dashboard?.close()

@@ -1,0 +1,75 @@
+import type { Dure, Keyspace, QueryPage, Topic } from 'dure'
+import { z } from 'zod'
+import { type ProductEvent, productEvents } from '../common/contract.ts'
+import { createPartitioned } from '../common/store.ts'
+import { wordsOf } from '../common/words.ts'
+
+const Name = z.string().min(1).max(100)
+
+export const Product = z.object({
+  name: z.object({ en: Name, ko: Name }),
+  price: z.int().positive().max(100_000),
+  /** Each delivery fills the stock up to this number. */
+  shelfSize: z.int().min(0).max(1_000_000),
+})
+export type Product = z.infer<typeof Product>
+
+export interface ProductSearch {
+  readonly q?: string
+  readonly category?: string
+  /** The `next` of the previous page. */
+  readonly after?: string
+}
+
+/** Products under keys such as `tea/green`. Each category is stored in one partition. */
+export class Products {
+  readonly #dure: Dure
+  readonly #products: Keyspace<Product>
+  readonly #events: Topic<ProductEvent>
+
+  private constructor(dure: Dure) {
+    this.#dure = dure
+    this.#products = dure.keyspace('shop-products')
+    this.#events = productEvents(dure)
+  }
+
+  static async open(dure: Dure): Promise<Products> {
+    await createPartitioned(dure, 'shop-products', 4)
+    return new Products(dure)
+  }
+
+  /** The change and its event commit together, although they are in different Raft groups. */
+  save(sku: string, product: Product): Promise<void> {
+    return this.#dure.transact((tx) => {
+      tx.put(this.#products, sku, product)
+      tx.publish(this.#events, { type: 'saved', sku, price: product.price })
+    })
+  }
+
+  remove(sku: string): Promise<void> {
+    return this.#dure.transact((tx) => {
+      tx.delete(this.#products, sku)
+      tx.publish(this.#events, { type: 'removed', sku })
+    })
+  }
+
+  /**
+   * Queries the partition of one category, or all partitions (scatter-gather), cheapest first. A stale or partial list
+   * is better than none, so any replica may answer, and `missing` lists the partitions that have none left.
+   */
+  search({ q = '', category, after }: ProductSearch = {}): Promise<QueryPage<Product>> {
+    const words = wordsOf(q)
+    return this.#products.query({
+      prefix: category === undefined ? '' : `${category}/`,
+      where({ name }) {
+        const text = wordsOf(`${name.en} ${name.ko}`).join(' ')
+        return words.every((word) => text.includes(word))
+      },
+      sort: 'price',
+      after,
+      consistency: 'eventual',
+      partial: true,
+      timeoutMs: 1_500,
+    })
+  }
+}

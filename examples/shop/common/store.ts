@@ -1,0 +1,42 @@
+import { type Dure, type Logger, type OpenOptions, open } from 'dure'
+
+export interface StoreOptions {
+  /** The addresses of a cluster, or one PostgreSQL URL. */
+  readonly connect: readonly string[]
+  /** Kafka brokers for the topics. Without any, the topics are in the store. */
+  readonly kafka?: readonly string[] | undefined
+}
+
+/** Half of the default, so that the work of a killed service is taken over while you watch. */
+const LIVENESS_TIMEOUT_MS = 5_000
+
+export const isPostgresUrl = (address = ''): boolean => /^postgres(ql)?:/.test(address)
+
+/** The only place that knows which engines the shop runs on. */
+export async function openStore(
+  { connect, kafka: brokers = [] }: StoreOptions,
+  options: Pick<OpenOptions, 'logger' | 'tracing'> = {},
+): Promise<Dure> {
+  const store = isPostgresUrl(connect[0])
+    ? { engine: (await import('dure/engines/postgres')).postgres({ url: connect[0]! }) }
+    : { connect }
+  const events = brokers.length > 0 && { events: (await import('dure/engines/kafka')).kafka({ brokers }) }
+  return open({ ...store, ...events, livenessTimeoutMs: LIVENESS_TIMEOUT_MS, ...options })
+}
+
+/** Logs one line for each warning or error. An application would pass pino. */
+export const lineLogger = (write: (line: string) => void): Logger => ({
+  warn: (_fields, message) => write(message),
+  error: (_fields, message) => write(message),
+})
+
+/** Spreads a keyspace over partitions, by a hash of each key up to its first `/`. On PostgreSQL it stays ordinary. */
+export async function createPartitioned(dure: Dure, name: string, partitions: number): Promise<void> {
+  if (dure.store.guarantees.partitions)
+    await dure.createKeyspace(name, { split: 'ring', until: '/', partitions })
+}
+
+/** Lets each of up to five nodes read and write a keyspace on its own. On PostgreSQL it stays ordinary. */
+export async function createLeaderless(dure: Dure, name: string): Promise<void> {
+  if (dure.store.guarantees.leaderless) await dure.createKeyspace(name, { copies: 5, write: 1, read: 1 })
+}

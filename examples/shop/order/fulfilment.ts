@@ -1,0 +1,74 @@
+import { randomUUID } from 'node:crypto'
+import { type BreakerState, type Dure, DureError, guard } from 'dure'
+import { jsonClient, type Method } from '../common/json-client.ts'
+import { Refusal } from '../common/refusal.ts'
+import { KEEP_MS } from '../common/settings.ts'
+import type { Order } from './orders.ts'
+
+const ARCTIC_CIRCLE = 66.56
+
+const chargePath = ({ customer, id }: Order): string => `/wallets/${customer}/charges/${id}`
+
+/** What an order needs from other services. Each call is idempotent by the order's id. */
+export class Fulfilment {
+  paymentBreaker: BreakerState = 'closed'
+  readonly #dure: Dure
+  readonly #payment: (method: Method, path: string, body?: unknown) => Promise<unknown>
+
+  constructor(dure: Dure) {
+    this.#dure = dure
+    // While the payment service is down, the circuit breaker fails calls at once, so they do not occupy the workers.
+    this.#payment = guard(jsonClient(dure.service('payment').fetch), {
+      name: 'payment',
+      reportTo: dure,
+      timeoutMs: 3_000,
+      callsMin: 5,
+      restMs: 1_000,
+      isFailure: (error) => !(error instanceof Refusal),
+      onBreaker: (state) => (this.paymentBreaker = state),
+    })
+  }
+
+  /** Try-confirm-cancel: each line is held, and then all are confirmed, or all are released. */
+  async reserveStock({ id, customer, lines }: Order): Promise<void> {
+    const instances = await this.#dure.service('catalogue').instances()
+    // A crashed instance stays listed for a few seconds, so the newest is the most likely to be alive.
+    const [instance] = instances.toSorted((a, b) => b.since - a.since)
+    if (instance === undefined) throw new Error('the catalogue service is not running')
+    const url = new URL('/holds', instance.url).href
+
+    // An outage cancels a reservation permanently, so each attempt needs a new id.
+    await this.#dure.reserve(
+      `${id}-${randomUUID().slice(0, 8)}`,
+      async (parts) => {
+        for (const line of lines) {
+          try {
+            await parts.try(url, { ...line, customer, order: id }, { timeoutMs: 3_000 })
+          } catch (error) {
+            const isDeclined = error instanceof DureError && error.code === 'not-acquired'
+            throw isDeclined ? new Refusal('sold-out', `${line.sku} is sold out`) : error
+          }
+        }
+      },
+      { timeoutMs: 10_000, keepMs: KEEP_MS },
+    )
+  }
+
+  async returnStock({ id, customer, lines }: Order): Promise<void> {
+    await jsonClient(this.#dure.service('catalogue').fetch)('PUT', `/returns/${id}`, { customer, lines })
+  }
+
+  async charge(order: Order): Promise<void> {
+    await this.#payment('PUT', chargePath(order), { coins: order.total })
+  }
+
+  async refund(order: Order): Promise<void> {
+    await this.#payment('DELETE', chargePath(order))
+  }
+
+  /** A mock of a carrier. It refuses some parcels after they are paid, so that you can watch a refund. */
+  async bookCarrier({ city }: Order): Promise<void> {
+    if (city.lat > ARCTIC_CIRCLE)
+      throw new Refusal('undeliverable', `the carrier does not go to ${city.name}`)
+  }
+}

@@ -1,0 +1,41 @@
+import { render, type VNode } from 'preact'
+import { settings } from './api.ts'
+import { Audit } from './audit.tsx'
+import { Cart } from './cart.tsx'
+import { Faults } from './faults.tsx'
+import { Features } from './features.tsx'
+import { switchLanguage, text } from './language.ts'
+import { Orders } from './orders.tsx'
+import { Products } from './products.tsx'
+import { Reviews } from './reviews.tsx'
+
+function Page(): VNode {
+  const { title, tagline, dashboard, otherLanguage } = text.value
+  return (
+    <>
+      <header>
+        <h1>{title}</h1>
+        <p class="quiet">{tagline}</p>
+        <a href={settings.dashboardUrl} target="_blank" rel="noreferrer">
+          {dashboard}
+        </a>
+        <button type="button" onClick={switchLanguage}>
+          {otherLanguage}
+        </button>
+      </header>
+      <main>
+        <Products />
+        <Cart />
+        <Orders />
+        <Reviews />
+      </main>
+      <aside>
+        <Audit />
+        <Features />
+        <Faults />
+      </aside>
+    </>
+  )
+}
+
+render(<Page />, document.body)

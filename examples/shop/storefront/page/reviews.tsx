@@ -1,0 +1,81 @@
+import { signal, useSignal } from '@preact/signals'
+import type { VNode } from 'preact'
+import type { Review } from '../../user/reviews.ts'
+import { Notice, useAction } from './action.tsx'
+import { call, poll } from './api.ts'
+import { text } from './language.ts'
+import { knownProducts, nameOf } from './products.tsx'
+import { createOnce } from './visitor.ts'
+
+const SHOWN = 4
+const query = signal('')
+const found = poll(() => call<Review[]>('GET', `/reviews?${new URLSearchParams({ q: query.value })}`), 4_000)
+
+function search(words: string): void {
+  query.value = words
+  void found.refresh()
+}
+
+export function Reviews(): VNode {
+  const { reviews: words, stale } = text.value
+  const action = useAction()
+  const isPosted = useSignal(false)
+
+  function post(event: SubmitEvent): void {
+    event.preventDefault()
+    const form = event.currentTarget as HTMLFormElement
+    void action.run(async () => {
+      await createOnce('/reviews', 'r', Object.fromEntries(new FormData(form)))
+      form.reset()
+      isPosted.value = true
+      await found.refresh()
+    })
+  }
+
+  return (
+    <section class="wide" aria-label={words.title}>
+      <div class="heading">
+        <h2>{words.title}</h2>
+        <input
+          type="search"
+          maxLength={100}
+          aria-label={words.search}
+          placeholder={words.search}
+          onInput={(event) => search(event.currentTarget.value)}
+        />
+      </div>
+      <ul class="rows">
+        {found.data.value?.slice(0, query.value === '' ? SHOWN : undefined).map((review) => (
+          <li key={review.id}>
+            <span>{review.text}</span>
+            <small>{nameOf(review.sku)}</small>
+          </li>
+        ))}
+      </ul>
+      {found.data.value?.length === 0 && <p class="quiet">{words.none}</p>}
+      <form class="form" onSubmit={post} onInput={() => (isPosted.value = false)}>
+        <select name="sku" required aria-label={words.product}>
+          {Array.from(knownProducts.value.keys(), (sku) => (
+            <option key={sku} value={sku}>
+              {nameOf(sku)}
+            </option>
+          ))}
+        </select>
+        <input
+          name="text"
+          class="grow"
+          required
+          maxLength={300}
+          aria-label={words.write}
+          placeholder={words.write}
+        />
+        <button type="submit" disabled={action.isBusy}>
+          {words.post}
+        </button>
+      </form>
+      {isPosted.value && <small role="status">{words.posted}</small>}
+      {action.notice}
+      <Notice summary={stale} detail={found.error.value} />
+    </section>
+  )
+}

@@ -1,0 +1,48 @@
+import type { Dure, Queue } from 'dure'
+import { type OrderEvent, orderEvents } from '../common/contract.ts'
+import { Refusal } from '../common/refusal.ts'
+import type { Service } from '../common/service.ts'
+import { KEEP_MS, UNTIL_DONE } from '../common/settings.ts'
+import type { Customers } from './customers.ts'
+import { sendMail } from './mail-provider.ts'
+
+/** The workers that tell customers how their orders have ended. A mail is sent at least once. */
+export function mailWorkers(dure: Dure, customers: Customers): Service['workers'] {
+  const mails: Queue<OrderEvent, string> = dure.queue('shop-mails', { keepMs: KEEP_MS })
+
+  const enqueue = () =>
+    orderEvents(dure).subscribe(
+      'mails',
+      (event) =>
+        dure.transact((tx) => {
+          tx.add(mails, event.data)
+          tx.confirm(event)
+        }),
+      UNTIL_DONE,
+    )
+
+  const send = () =>
+    mails.work(
+      async ({ data }) => {
+        const customer = await customers.get(data.customer)
+        if (customer === undefined) return 'not sent, because the account is closed'
+        await sendMail({ to: customer.email, subject: `Your order ${data.order} was ${data.type}` })
+        return 'sent'
+      },
+      {
+        concurrency: 8,
+        attempts: 20,
+        // A retry cannot help an address that bounces. Its dead letter can be replayed once the address is corrected.
+        onError: (error) => (error instanceof Refusal ? 'dead-letter' : 'retry'),
+      },
+    )
+
+  const discardOldDeadLetters = () =>
+    dure.schedule('shop-discard-bounces', { everyMs: 60_000 }, async () => {
+      for await (const letter of mails.deadLetters()) {
+        if (letter.failedAtMs < Date.now() - KEEP_MS) await letter.discard()
+      }
+    })
+
+  return [enqueue, send, discardOldDeadLetters]
+}
