@@ -1,5 +1,17 @@
 import { env } from './connections.ts'
 
+/** With the default backoff, these attempts outlast an outage of about an hour. The default of 5 lasts seconds. */
+export const PROVIDER_ATTEMPTS = 100
+
+/** The provider has rejected the request itself, such as a declined card, so a retry cannot succeed. */
+export class Declined extends Error {}
+
+/** The options of a worker that calls a provider. */
+export const providerRetries = {
+  attempts: PROVIDER_ATTEMPTS,
+  onError: (error: unknown): 'dead-letter' | 'retry' => (error instanceof Declined ? 'dead-letter' : 'retry'),
+}
+
 /** Calls the mail, storage, search or payment provider. A real application uses their SDKs here. */
 export async function callProvider(
   path: string,
@@ -10,8 +22,11 @@ export async function callProvider(
     method: 'POST',
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
     body: JSON.stringify(body),
+    redirect: 'manual', // fetch would follow a 301 with a GET, and report its success
     signal,
   })
-  if (!response.ok) throw new Error(`the provider responded to ${path} with ${response.status}`)
-  return response.json()
+  if (response.ok) return response.json()
+  await response.body?.cancel()
+  const message = `the provider responded to ${path} with ${response.status}`
+  throw [400, 402, 422].includes(response.status) ? new Declined(message) : new Error(message)
 }

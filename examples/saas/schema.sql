@@ -9,9 +9,16 @@ create table tenants (
 );
 
 create table documents (
-  tenant_id uuid not null,
+  tenant_id uuid not null references tenants on delete cascade,
   id text not null,
   body text not null,
   version integer not null default 1,
   primary key (tenant_id, id)
+);
+
+-- Payments are accounting records, so they outlive their tenant.
+create table payments (
+  key text primary key,
+  cents bigint not null,
+  charge jsonb not null
 );

@@ -1,4 +1,4 @@
-import { boolean, integer, pgTable, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
+import { bigint, boolean, integer, jsonb, pgTable, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
 
 export const tenants = pgTable('tenants', {
   id: uuid('id').primaryKey(),
@@ -12,13 +12,22 @@ export const tenants = pgTable('tenants', {
 export const documents = pgTable(
   'documents',
   {
-    tenantId: uuid('tenant_id').notNull(),
+    tenantId: uuid('tenant_id')
+      .notNull()
+      .references(() => tenants.id, { onDelete: 'cascade' }),
     id: text('id').notNull(),
     body: text('body').notNull(),
     version: integer('version').notNull().default(1),
   },
   (table) => [primaryKey({ columns: [table.tenantId, table.id] })],
 )
+
+export const payments = pgTable('payments', {
+  /** The tenant's id and the Idempotency-Key header. */
+  key: text('key').primaryKey(),
+  cents: bigint('cents', { mode: 'number' }).notNull(),
+  charge: jsonb('charge').notNull(),
+})
 
 /** The Hono environment of the routes that require an API key. */
 export interface Authenticated {

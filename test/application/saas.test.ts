@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { rolldown } from 'rolldown'
 import { afterEach, expect, test, vi } from 'vitest'
-import { crashTest, type TestDure } from '../../src/entries/testing.ts'
+import { crashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
 import { newPGlite } from './pglite.ts'
 
 vi.setConfig({ testTimeout: 300_000 })
@@ -23,15 +23,21 @@ class World {
   uuids = 0
   /** Makes the providers slow. */
   delay: (() => Promise<void>) | undefined
+  /** May respond in place of a provider or an endpoint. The request then has no effect. */
+  intercept: ((path: string) => Response | undefined) | undefined
   /** The handler of the newest server process. */
   serve!: (request: Request) => Promise<Response>
 
   constructor() {
-    vi.stubGlobal('fetch', async (url: string | URL, { headers, signal, body }: RequestInit) => {
+    vi.stubGlobal('fetch', async (url: string | URL, { headers, signal, body, redirect }: RequestInit) => {
       await this.delay?.()
       signal?.throwIfAborted()
       const key = new Headers(headers).get('idempotency-key') ?? new Headers(headers).get('webhook-id')
       const path = new URL(url).pathname
+      const intercepted = this.intercept?.(path)
+      // By default, fetch follows a redirect with a GET, which succeeds and has no effect.
+      if (intercepted?.headers.has('location') && redirect !== 'manual') return Response.json({})
+      if (intercepted !== undefined) return intercepted
       this.#effects.set(key === null ? Symbol() : path + key, { path, body: JSON.parse(body as string) })
       return Response.json({})
     })
@@ -132,11 +138,13 @@ test.each(['verify', 'reject', 'ignore'])('a customer signs up, and chooses to %
     async (dure, world) => {
       const isVerified = choice === 'verify'
       const { rows } = await dure.sql.query('table tenants')
-      expect(rows).toMatchObject([{ is_verified: isVerified }])
+      expect(rows).toMatchObject(isVerified ? [{ is_verified: true }] : [])
       expect(world.sent('/mails', 'subject')).toEqual(
         isVerified ? ['Welcome', 'Your workspace is ready'] : ['Welcome'],
       )
-      expect(world.sent('/buckets/create', 'tenantId')).toEqual([rows[0].id])
+      expect(world.sent('/buckets/create', 'tenantId')).toEqual([
+        rows[0]?.id ?? world.sent('/buckets/delete', 'tenantId')[0],
+      ])
       // Deleting a bucket twice is harmless.
       expect(world.sent('/buckets/delete', 'tenantId').length === 0).toBe(isVerified)
     },
@@ -218,3 +226,105 @@ test('a payment that the client retries is charged once', () =>
     (dure, world) => world.call(dure, 'POST /api/payments', { cents: 500 }),
     (_dure, world) => expect(world.sent('/charges', 'cents')).toEqual([500]),
   ))
+
+/** Runs the application once, without crashes. `call` sends one request, and returns its status. */
+async function start() {
+  const dure = await testDure({ sql: newPGlite, realWaitMs: 60_000 })
+  await dure.sql.query(readFileSync(join(EXAMPLE, 'schema.sql'), 'utf8') + TENANT)
+  const world = new World()
+  await app.server(dure, world)
+  await app.worker(dure, world)
+  const call = async (route: string, body: object = {}, apiKey = uuid(0)): Promise<number> => {
+    const [method, path] = route.split(' ') as [string, string]
+    const headers = { authorization: `Bearer ${apiKey}`, 'idempotency-key': 'k' }
+    const response = world.serve(
+      new Request(`http://api${path}`, { method, headers, body: JSON.stringify(body) }),
+    )
+    await dure.advance(5_000)
+    return (await response).status
+  }
+  return { dure, world, call, [Symbol.asyncDispose]: () => dure.close() }
+}
+
+const BOB = { email: 'bob@example.com', webhookUrl: 'http://hooks/hook' }
+const [BOB_ID, BOB_KEY, BOB_TOKEN] = [uuid(1), uuid(2), uuid(3)]
+const respond = (status: number, location?: string): Response =>
+  new Response(null, { status, headers: location === undefined ? {} : { location } })
+
+test('a rejected sign-up loses its key and its workspace, and the address can sign up again', async () => {
+  await using saas = await start()
+  const { dure, world, call } = saas
+  world.intercept = (path) => (path === '/hook' ? respond(503) : undefined)
+  await call('POST /signup', BOB)
+  expect(await call('PUT /api/documents/a', { body: '' }, BOB_KEY)).toBe(200)
+  expect(await call('PUT /api/digest', { timeZone: 'UTC' }, BOB_KEY)).toBe(200)
+  await call(`POST /signup/${BOB_TOKEN}/reject`)
+  world.intercept = undefined
+  await dure.advance(DAY)
+  expect((await dure.sql.query('table documents')).rows).toEqual([])
+  expect(world.sent('/hook', 'id')).toEqual([])
+  expect(world.sent('/mails', 'subject')).toEqual(['Welcome'])
+  expect(world.sent('/search/delete', 'tenantId')).toEqual([BOB_ID])
+  expect(await call('PUT /api/documents/a', { body: '' }, BOB_KEY)).toBe(401)
+  expect(await call(`POST /signup/${BOB_TOKEN}/verify`)).toBe(404)
+  expect(await call('POST /signup', BOB)).toBe(201)
+})
+
+test('a sign-up outlasts an outage of the providers, and its first answer decides', async () => {
+  await using saas = await start()
+  const { dure, world, call } = saas
+  world.intercept = () => respond(302, '/maintenance')
+  await call('POST /signup', BOB)
+  for (const answer of ['verify', 'verify', 'reject']) await call(`POST /signup/${BOB_TOKEN}/${answer}`)
+  await dure.advance(600_000)
+  world.intercept = undefined
+  await dure.advance(600_000)
+  expect(world.sent('/mails', 'subject').sort()).toEqual(['Welcome', 'Your workspace is ready'])
+})
+
+test('a webhook follows a moved endpoint, and is retried after any other redirect', async () => {
+  await using saas = await start()
+  const { dure, world, call } = saas
+  for (const [status, location] of [
+    [301, '/moved'],
+    [308, '/moved'],
+    [302, '/login'],
+    [301, '/hook'],
+    [301, 'data:,'],
+  ] as const) {
+    world.intercept = (path) => (path === '/hook' ? respond(status, location) : undefined)
+    await call('PUT /api/documents/a', { body: '' })
+    world.intercept = undefined
+    await dure.advance(60_000)
+  }
+  expect(world.sent('/moved', 'version')).toEqual([1, 2])
+  expect(world.sent('/hook', 'version')).toEqual([3, 4, 5])
+})
+
+test('a digest accepts every name of a time zone', async () => {
+  await using saas = await start()
+  for (const timeZone of ['Asia/Kolkata', 'Asia/Calcutta', 'Europe/Kyiv', 'Asia/Ho_Chi_Minh', '+09:00'])
+    expect(await saas.call('PUT /api/digest', { timeZone }), timeZone).toBe(200)
+  for (const timeZone of ['Asia/Nowhere', ''])
+    expect(await saas.call('PUT /api/digest', { timeZone })).toBe(400)
+})
+
+test('a payment can be retried after an outage, and is not charged again days later', async () => {
+  await using saas = await start()
+  const { dure, world, call } = saas
+  const provider = vi.fn().mockReturnValueOnce(respond(500))
+  world.intercept = provider
+  expect(await call('POST /api/payments', { cents: 500 })).toBe(503)
+  expect(await call('POST /api/payments', { cents: 500 })).toBe(201)
+  await dure.advance(2 * DAY)
+  expect(await call('POST /api/payments', { cents: 500 })).toBe(201)
+  await dure.advance(2 * DAY)
+  expect(await call('POST /api/payments', { cents: 900 })).toBe(422)
+  expect(provider).toHaveBeenCalledTimes(2)
+})
+
+test('a declined payment is not reported as an outage', async () => {
+  await using saas = await start()
+  saas.world.intercept = () => respond(402)
+  expect(await saas.call('POST /api/payments', { cents: 500 })).toBe(402)
+})

@@ -6,11 +6,9 @@ import { db, dure } from '../connections.ts'
 import { type Authenticated, documents } from '../schema.ts'
 import { mails } from './mails.ts'
 
-const Settings = z.object({
-  timeZone: z.enum(['UTC', ...Intl.supportedValuesOf('timeZone')], 'unknown time zone'),
-})
+const Settings = z.object({ timeZone: z.string().refine(isTimeZone, 'unknown time zone') })
 
-const digests = dure.queue<{ tenantId: string; email: string }>('digests')
+export const digests = dure.queue<{ tenantId: string; email: string }>('digests')
 
 // The workers of a queue also fire its schedules. Each occurrence adds one job, however many workers run.
 export const workOnDigests = () =>
@@ -36,3 +34,14 @@ export const digestRoutes = new Hono<Authenticated>()
     return c.json(await digests.schedules.runNow(id), 202)
   })
   .delete('/', async (c) => c.json({ isDeleted: await digests.schedules.delete(c.get('tenant').id) }))
+
+/** `Intl.supportedValuesOf` lists only one name for each zone, such as Asia/Calcutta but not Asia/Kolkata. */
+function isTimeZone(timeZone: string): boolean {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone })
+    return true
+  } catch (error) {
+    if (error instanceof RangeError) return false
+    throw error
+  }
+}

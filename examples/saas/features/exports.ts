@@ -6,13 +6,13 @@ import { HTTPException } from 'hono/http-exception'
 import { streamSSE } from 'hono/streaming'
 import { z } from 'zod'
 import { db, dure, logger } from '../connections.ts'
-import { callProvider } from '../providers.ts'
+import { callProvider, providerRetries } from '../providers.ts'
 import { type Authenticated, documents } from '../schema.ts'
 
 const PAGE_SIZE = 100
 const Progress = z.object({ done: z.number(), total: z.number(), lastId: z.string() })
 
-const exportQueue = dure.queue<{ tenantId: string }, { documents: number }>('exports', {
+export const exportQueue = dure.queue<{ tenantId: string }, { documents: number }>('exports', {
   key: (data) => data.tenantId,
   perKey: { concurrency: 2 },
 })
@@ -41,7 +41,7 @@ export const workOnExports = () =>
         await job.report({ done, total, lastId })
       }
     },
-    { concurrency: 4, timeoutMs: 3_600_000 },
+    { concurrency: 4, timeoutMs: 3_600_000, ...providerRetries },
   )
 
 export const exportRoutes = new Hono<Authenticated>()

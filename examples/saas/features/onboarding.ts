@@ -1,11 +1,16 @@
 /** A saga that waits up to a week for the customer, and compensates if they never verify their address. */
 import { eq } from 'drizzle-orm'
+import { DureError } from 'dure'
 import { db, dure } from '../connections.ts'
-import { callProvider } from '../providers.ts'
+import { callProvider, PROVIDER_ATTEMPTS } from '../providers.ts'
 import { tenants } from '../schema.ts'
 import { mails } from './mails.ts'
+import { removeTenant } from './remove-tenant.ts'
 
 const WEEK_MS = 7 * 24 * 3_600_000
+
+class Rejected extends Error {}
+const isExpired = (error: unknown): boolean => error instanceof DureError && error.code === 'not-acquired'
 
 export const onboarding = dure.saga(
   'onboarding',
@@ -13,11 +18,13 @@ export const onboarding = dure.saga(
     await steps.step(
       'create bucket',
       ({ key, signal }) => callProvider('/buckets/create', { tenantId }, { idempotencyKey: key, signal }),
-      { undo: ({ signal }) => callProvider('/buckets/delete', { tenantId }, { signal }) },
+      // The first step's compensation also reverses the sign-up that started this saga.
+      { attempts: PROVIDER_ATTEMPTS, undo: ({ signal }) => removeTenant(tenantId, signal) },
     )
 
-    // The saga is suspended here, and occupies no worker. After a week this throws, which deletes the bucket.
-    await steps.receive('verified', { waitMs: WEEK_MS })
+    // The saga is suspended here, and occupies no worker. After a week this throws, which removes the tenant.
+    const isVerified = await steps.receive<boolean>('verified', { waitMs: WEEK_MS })
+    if (!isVerified) throw new Rejected('the owner of the address did not sign up')
 
     await steps.step('activate', ({ key }) =>
       db.transaction(async (tx) => {
@@ -27,4 +34,6 @@ export const onboarding = dure.saga(
       }),
     )
   },
+  // An outage or a bug must not remove a customer, so any other failure waits for `dure saga retry`.
+  { onError: (error) => (error instanceof Rejected || isExpired(error) ? 'undo' : 'stuck') },
 )

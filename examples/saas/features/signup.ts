@@ -30,21 +30,23 @@ export const signupRoutes = new Hono()
     return c.json({ id, apiKey }, 201)
   })
   .post('/:token/verify', async (c) => {
-    const run = await findOnboarding(c.req.param('token'))
-    await run.send('verified', true, { idempotencyKey: 'verified' })
+    await answer(c.req.param('token'), true)
     return c.body(null, 202)
   })
   .post('/:token/reject', async (c) => {
-    const run = await findOnboarding(c.req.param('token'))
-    await run.cancel('the owner of the address did not sign up')
+    await answer(c.req.param('token'), false)
     return c.body(null, 202)
   })
 
-async function findOnboarding(token: string) {
+/**
+ * The first answer decides. A rejection is a message too: `cancel` would compensate nothing before the first step,
+ * and would remove a tenant that has just been verified.
+ */
+async function answer(token: string, isVerified: boolean): Promise<void> {
   const [tenant] = await db
     .select()
     .from(tenants)
     .where(and(eq(tenants.signupToken, z.uuid().parse(token)), eq(tenants.isVerified, false)))
   if (tenant === undefined) throw new HTTPException(404, { message: 'this token is unknown or used' })
-  return onboarding.get(tenant.id)
+  await onboarding.get(tenant.id).send('verified', isVerified, { idempotencyKey: 'verified' })
 }

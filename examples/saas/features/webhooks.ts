@@ -2,6 +2,7 @@
 import { dure } from '../connections.ts'
 
 const HOUR_MS = 3_600_000
+const REDIRECTS_MAX = 5
 
 export const webhooks = dure.queue<{ tenantId: string; url: string; event: object }>('webhooks', {
   key: (webhook) => webhook.tenantId, // workers serve the keys in round-robin order
@@ -20,16 +21,30 @@ class EndpointError extends Error {
   }
 }
 
+/**
+ * Repeats the POST if the endpoint has moved. `fetch` would follow a 301 with a GET, which drops the event. A 302 or
+ * 303 is returned as a failure, because it often leads to a login page that responds with 200.
+ */
+async function post(url: URL, init: RequestInit, redirects = 0): Promise<Response> {
+  const response = await fetch(url, { ...init, method: 'POST', redirect: 'manual' })
+  await response.body?.cancel()
+  const location = response.headers.get('location')
+  if (![301, 307, 308].includes(response.status) || location === null) return response
+  const next = new URL(location, url)
+  if (next.protocol !== url.protocol && next.protocol !== 'https:')
+    throw new Error(`the endpoint redirects from ${url.protocol} to ${next.protocol}, which is not secure`)
+  if (redirects === REDIRECTS_MAX) throw new Error(`the endpoint redirects more than ${REDIRECTS_MAX} times`)
+  return post(next, init, redirects + 1)
+}
+
 export const workOnWebhooks = () =>
   webhooks.work(
     async ({ id, data, signal }) => {
-      const response = await fetch(data.url, {
-        method: 'POST',
+      const response = await post(new URL(data.url), {
         headers: { 'content-type': 'application/json', 'webhook-id': id },
         body: JSON.stringify(data.event),
         signal,
       })
-      await response.body?.cancel()
       if (!response.ok) throw new EndpointError(response)
     },
     {

@@ -51,6 +51,7 @@ export class OutsideWorld implements AsyncDisposable {
         this.indexed.push(await c.req.json())
         return c.json({})
       })
+      .post('/search/delete', (c) => c.json({}))
       .post('/charges', async (c) => {
         // Unlike a real provider, this one ignores the key, so that a repeated call would show.
         this.charges.push(await c.req.json())
