@@ -2,9 +2,9 @@
 
 import logging
 import os
-from urllib.request import Request, urlopen
+from urllib.request import Request
 
-from dure import Dure, DureError
+from dure import Dure, DureError, open_url
 
 log = logging.getLogger(__name__)
 dure = Dure(os.environ["DURE_URL"], os.environ["DURE_TOKEN"])
@@ -12,19 +12,21 @@ dure = Dure(os.environ["DURE_URL"], os.environ["DURE_TOKEN"])
 
 def charge_card(payment_id, amount):
     url = f"{os.environ['PAYMENTS_URL']}/charges?amount={amount}"
-    urlopen(Request(url, method="POST", headers={"Idempotency-Key": payment_id}), timeout=120).close()
+    open_url(Request(url, method="POST", headers={"Idempotency-Key": payment_id}), timeout=120).close()
 
 
 def top_up(job):
     customer, amount = job["data"]["customer"], job["data"]["amount"]
 
     # A job runs at least once, so the payment provider deduplicates by the job's id.
-    log.info("charging $%d to the card", amount)
-    charge_card(job["id"], amount)
+    # A provider forgets its keys, so the receipt stops a job that is added again days later.
+    if dure.get("receipts", job["id"]) is None:
+        log.info("charging $%d to the card", amount)
+        charge_card(job["id"], amount)
 
     log.info("requesting the lock account/%s", customer)
     with dure.lock(f"account/{customer}") as lock:
-        balance = dure.get("balances", customer) + amount
+        balance = dure.get("balances", customer, 0) + amount
         receipt = {"keyspace": "receipts", "key": job["id"]}
         try:
             # The balance, the receipt and the event are written atomically, and only if there is no receipt yet.

@@ -1,8 +1,17 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempDisposable } from 'node:fs/promises'
+import type { Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, test } from 'vitest'
+import { serve } from '@hono/node-server'
+import { expect, onTestFinished, test } from 'vitest'
+import { Payments } from '../../examples/polyglot/payments.ts'
 import { findPython } from '../../examples/polyglot/python-worker.ts'
+import { accountService } from '../../examples/polyglot/service.ts'
+import { open } from '../../src/entries/index.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const hasPython = hasPrerequisite({
@@ -37,3 +46,73 @@ test('without Python, the example says what to install', { timeout: 60_000 }, as
     stderr: expect.stringContaining('needs Python 3.8 or later'),
   })
 })
+
+/** Runs Python beside the example's service. `proxy` may respond in place of the service. */
+async function startPython(args: readonly string[], proxy?: (path: string) => Response | undefined) {
+  const cleanup = new AsyncDisposableStack()
+  onTestFinished(() => cleanup.disposeAsync())
+  const directory = cleanup.use(await mkdtempDisposable(join(tmpdir(), 'dure-python-'))).path
+  const dure = cleanup.use(await open({ directory }))
+  const service = accountService(dure, 'token')
+  const payments = new Payments()
+  service.app.route('/payments', payments.app).get('/maintenance', (c) => c.text('back soon'))
+  const fetch = (request: Request) => proxy?.(new URL(request.url).pathname) ?? service.app.fetch(request)
+  const server = serve({ fetch, hostname: '127.0.0.1', port: 0, overrideGlobalObjects: false }) as Server
+  cleanup.defer(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const env = {
+    DURE_URL: `${url}/dure`,
+    DURE_TOKEN: 'token',
+    PAYMENTS_URL: `${url}/payments`,
+    no_proxy: '127.0.0.1',
+  }
+  const child = cleanup.use(
+    spawn(findPython()!, ['-B', ...args], { cwd: join(main, '..'), env: { ...process.env, ...env } }),
+  )
+  child.stderr.on('data', (text) => console.log(String(text).slice(0, 300)))
+  return { ...service, dure, payments }
+}
+
+const SCORER = `
+import datetime
+from worker import dure
+results = {"nan": float("nan"), "date": datetime.date.min, "large": "x" * 1_100_000, "huge": "x" * 20_000_000, "fine": 1}
+dure.work("scores", lambda job: results[job["data"]], lease_ms=300_000)`
+
+test.runIf(hasPython)(
+  'a result that cannot be stored fails its attempt, and the worker continues',
+  { timeout: 120_000 },
+  async () => {
+    const scores = (await startPython(['-c', SCORER])).dure.queue<string, number>('scores')
+    for (const name of ['nan', 'date', 'large', 'huge']) {
+      const job = scores.get((await scores.add(name)).id)
+      await expect
+        .poll(async () => (await job.state())?.error, { timeout: 25_000, message: name })
+        .toBeDefined()
+      await job.cancel()
+    }
+    expect(await (await scores.add('fine')).result()).toBe(1)
+  },
+)
+
+test.runIf(hasPython)(
+  "a worker outlasts a proxy's responses, and credits exactly what it has charged",
+  { timeout: 120_000 },
+  async () => {
+    const responses: Record<string, (Response | undefined)[]> = {
+      claim: [undefined, new Response('no route', { status: 404 }), new Response('<html>')],
+      charges: [new Response(null, { status: 302, headers: { location: '/maintenance' } })],
+      alice: [undefined, new Response('no route', { status: 404 })],
+    }
+    const { dure, topUps, balances, payments } = await startPython(['worker.py'], (path) =>
+      responses[path.split('/').at(-1)!]?.shift(),
+    )
+    // Alice has no balance yet. The receipt is of a job that the queue and the provider have forgotten.
+    await dure.keyspace('receipts').put('old', 10)
+    for (const idempotencyKey of ['first', 'second', 'old'])
+      await (await topUps.add({ customer: 'alice', amount: 10 }, { idempotencyKey })).result()
+    expect([...payments.charges.keys()]).toEqual(['first', 'second'])
+    expect((await balances.get('alice')).value).toBe(20)
+  },
+)
