@@ -12,15 +12,13 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { LocalEtcd } from '../../src/proof/clusters/etcd/local-etcd.ts'
-import { memberStatus } from '../../src/proof/clusters/etcd/member-status.ts'
-import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { checkFencedMutualExclusion } from '../../src/proof/verify/checks/mutual-exclusion/check-fenced-mutual-exclusion.ts'
-import { SeededRandom } from '../../src/runtime/seeded-random.ts'
+import { testEtcd } from 'dure/testing'
+import { checkFencedMutualExclusion } from 'dure/verify'
+import { askEtcd } from './gateway.ts'
 import { RecordedRun } from './recorded-run.ts'
+import { until } from './until.ts'
 
 const HOLDER = fileURLToPath(new URL('./lock-holder.ts', import.meta.url))
-const WAIT_MS_MAX = 30_000
 /** How often each holder uses the resource before the next step. */
 const USES = 5
 
@@ -46,22 +44,9 @@ interface Holder {
 }
 
 const name = `${client === 'etcd-lock' ? client : `etcd-${client}`}${fence ? '-fenced' : ''}`
-const run = new RecordedRun({
-  name,
-  description: 'the holder of a lock is paused for longer than its lease, and goes on',
-  model: 'fenced-mutual-exclusion',
-  nodes: 3,
-  faultKinds: ['pause'],
-  options: { rounds, client, fence },
-  command: `node bin/run.js examples/famous-failures/etcd-lock.ts --rounds ${rounds} --client ${client}${fence ? ' --fence' : ''}`,
-})
-await using cluster = await LocalEtcd.start({
-  nodes: 3,
-  random: new SeededRandom(1),
-  logDirectory: run.directory.path,
-  onSurprise: (described) => run.surprises.push(described),
-})
-const { version } = await memberStatus(cluster.endpoints[0]!, 1_000)
+using run = new RecordedRun(name)
+await using cluster = await testEtcd({ nodes: 3, logDirectory: run.directory })
+const { version } = await askEtcd<{ version: string }>(cluster.endpoints[0]!, '/v3/maintenance/status')
 console.log(`etcd ${version}, ${rounds} rounds, ${client}, ${fence ? 'fenced' : 'no fencing token'}`)
 
 /** By process id. */
@@ -75,16 +60,16 @@ const resource = createServer((request, response) => {
   if (pathname === '/acquired') {
     // Only recorded in the history. The resource decides by the token that comes with each use.
     holder.token = Number(query.get('token'))
-    run.log.add({ process: holder.process, type: 'ok', f: 'acquire', value: holder.token })
+    run.add({ process: holder.process, type: 'ok', f: 'acquire', value: holder.token })
     response.end()
     return
   }
   const about = { process: holder.process, f: 'use', value: holder.token! }
-  run.log.add({ ...about, type: 'invoke' })
+  run.add({ ...about, type: 'invoke' })
   const shown = query.get('token')
   if (shown !== null && Number(shown) < newestShown) {
     holder.refused++
-    run.log.add({ ...about, type: 'fail', error: 'fenced' })
+    run.add({ ...about, type: 'fail', error: 'fenced' })
     response.writeHead(412).end()
     return
   }
@@ -92,7 +77,7 @@ const resource = createServer((request, response) => {
   if (holder.token! < newestUsed) holder.acceptedLate++
   newestUsed = Math.max(newestUsed, holder.token!)
   holder.accepted++
-  run.log.add({ ...about, type: 'ok' })
+  run.add({ ...about, type: 'ok' })
   response.end()
 })
 await new Promise<void>((resolve) => resource.listen(0, '127.0.0.1', resolve))
@@ -108,7 +93,7 @@ try {
 console.log(
   `two holders at work in ${roundsWithTwo} of ${rounds} rounds: ${acceptedLate} late uses accepted, ${refusedLate} refused`,
 )
-await run.finish(checkFencedMutualExclusion)
+run.report('fenced-mutual-exclusion', checkFencedMutualExclusion)
 
 async function oneRound(round: number): Promise<void> {
   const first = begin(2 * round)
@@ -148,13 +133,9 @@ function begin(process: number): Holder {
     isOver: false,
   }
   holders.set(child.pid!, holder)
-  run.log.add({ process, type: 'invoke', f: 'acquire', value: null })
+  run.add({ process, type: 'invoke', f: 'acquire', value: null })
   child.once('exit', () => {
     holder.isOver = true
   })
   return holder
-}
-
-function until(what: string, isSo: () => boolean): Promise<boolean> {
-  return waitFor(what, WAIT_MS_MAX, async () => isSo() || undefined)
 }

@@ -11,17 +11,15 @@
  * a write. `--control` omits the slow link, so no member retries. `--gateway` reads through etcd's JSON gateway
  * instead of Dure's client.
  */
+
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { etcd } from '../../src/engines/etcd/etcd.ts'
-import { text, utf8 } from '../../src/foundation/bytes.ts'
-import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
-import { LocalEtcd } from '../../src/proof/clusters/etcd/local-etcd.ts'
-import { memberStatus } from '../../src/proof/clusters/etcd/member-status.ts'
-import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { checkLinearizable } from '../../src/proof/verify/linearizability/check-linearizable.ts'
-import { models } from '../../src/proof/verify/linearizability/models/models.ts'
-import { SeededRandom } from '../../src/runtime/seeded-random.ts'
+import { etcd } from 'dure/engines/etcd'
+import { testEtcd } from 'dure/testing'
+import { checkLinearizable, models } from 'dure/verify'
+import { askEtcd } from './gateway.ts'
 import { RecordedRun } from './recorded-run.ts'
+import { until } from './until.ts'
 
 /** Longer than the 500 ms after which a member retries. */
 const SLOW_LINK_MS = 700
@@ -42,66 +40,45 @@ const { values: options } = parseArgs({
   },
 })
 const rounds = Number(options.rounds)
-const said = ['control', 'gateway'].filter((name) => options[name as 'control' | 'gateway'])
 
-const run = new RecordedRun({
-  name: options.control ? 'etcd-stale-read-control' : 'etcd-stale-read',
-  description: 'a linearizable read at a leader that was paused while another one was elected',
-  model: 'register',
-  nodes: 3,
-  faultKinds: ['pause', 'partition', 'packet'],
-  options: { rounds, control: options.control, gateway: options.gateway },
-  command: [
-    'node bin/run.js examples/famous-failures/etcd-stale-read.ts',
-    '--rounds',
-    rounds,
-    ...said.map((name) => `--${name}`),
-  ].join(' '),
-})
-await using cluster = await LocalEtcd.start({
-  nodes: 3,
-  random: new SeededRandom(1),
-  logDirectory: run.directory.path,
-  onSurprise: (described) => run.surprises.push(described),
-})
-const { version } = await memberStatus(cluster.endpoints[0]!, 1_000)
+using run = new RecordedRun(options.control ? 'etcd-stale-read-control' : 'etcd-stale-read')
+await using cluster = await testEtcd({ nodes: 3, logDirectory: run.directory })
+const { version } = await askEtcd<{ version: string }>(cluster.endpoints[0]!, '/v3/maintenance/status')
 console.log(`etcd ${version}, ${rounds} rounds${options.control ? ', nobody asks twice' : ''}`)
 
-const stores = new Map<string, KeyValueStore>()
-for (const [i, node] of cluster.nodes.entries()) {
-  stores.set(node, await etcd({ endpoints: [cluster.endpoints[i]!] }).open())
-}
+const clients = await Promise.all(cluster.endpoints.map((endpoint) => etcd({ endpoints: [endpoint] }).open()))
+const stores = new Map(cluster.nodes.map((node, i) => [node, clients[i]!]))
 const tally = { old: 0, new: 0, 'no answer': 0 }
 for (let round = 0; round < rounds; round++) {
   const answer = await oneRound(round)
   tally[answer]++
   console.log(`round ${round}: after "new" was written a linearizable read answers: ${answer}`)
 }
-await Promise.all([...stores.values()].map((store) => store.close({ timeoutMs: 0 })))
+await Promise.all(clients.map((store) => store.close({ timeoutMs: 0 })))
 console.log(
   `stale in ${tally.old} of ${rounds} rounds, right in ${tally.new}, no answer in ${tally['no answer']}`,
 )
-await run.finish((history) => checkLinearizable(history, models.register({ initial: null })))
+run.report('register', (history) => checkLinearizable(history, models.register({ initial: null })))
 
 async function oneRound(round: number): Promise<keyof typeof tally> {
-  const leader = await waitFor('a leader', ELECTION_TIMEOUT_MS, () => cluster.leader())
+  const leader = await until('a leader', () => cluster.leader())
   const [asking, other] = cluster.nodes.filter((node) => node !== leader) as [string, string]
   await write(2, round, other, 'old')
 
   const slow = options.control ? 0 : SLOW_LINK_MS
   run.fault('begin', 'packet', `${leader} → ${asking} takes ${slow} ms more`)
-  cluster.links.delay({ from: leader, to: asking }, slow)
+  cluster.delay({ from: leader, to: asking }, slow)
   // Lets the messages in flight arrive first.
-  await pause(slow)
+  await sleep(slow)
   const first = read(0, round, asking)
-  await pause(FIRST_QUESTION_MS)
+  await sleep(FIRST_QUESTION_MS)
   run.fault('begin', 'partition', `${asking} → ${leader}`)
   await cluster.cut([{ from: asking, to: leader }])
   // The retry is now held on its way to the leader, followed by the acknowledgement of the first request.
   await first
   run.fault('begin', 'pause', leader)
   await cluster.pause(leader)
-  cluster.links.delay({ from: leader, to: asking }, 0)
+  cluster.delay({ from: leader, to: asking }, 0)
   run.fault('end', 'packet', `${leader} → ${asking} takes ${slow} ms more`)
   // The old leader is not notified.
   await cluster.cut([
@@ -112,13 +89,13 @@ async function oneRound(round: number): Promise<keyof typeof tally> {
   await cluster.resume(leader)
   run.fault('end', 'pause', leader)
   const second = read(3, round, leader)
-  await pause(READ_BEGINS_MS)
+  await sleep(READ_BEGINS_MS)
   // The held messages arrive, followed by those that announce the new leader.
   await cluster.cut([{ from: other, to: leader }])
   const found = await second
   await cluster.cut([])
   run.fault('end', 'partition', `${asking} → ${leader}`)
-  await pause(CALM_MS)
+  await sleep(CALM_MS)
   return found === 'old' || found === 'new' ? found : 'no answer'
 }
 
@@ -126,7 +103,7 @@ function read(process: number, key: number, node: string): Promise<string | unde
   return run.call({ process, f: 'read', key, value: null }, async () => {
     if (options.gateway) return readByGateway(key, node)
     const { value } = await stores.get(node)!.get(rowOf(key), { timeoutMs: READ_TIMEOUT_MS })
-    return value === undefined ? '' : text(value)
+    return value === undefined ? '' : Buffer.from(value).toString()
   })
 }
 
@@ -145,12 +122,12 @@ async function readByGateway(key: number, node: string): Promise<string> {
 
 async function write(process: number, key: number, node: string, value: string): Promise<void> {
   const written = await run.call({ process, f: 'write', key, value }, async () => {
-    await stores.get(node)!.put(rowOf(key), utf8(value), { timeoutMs: ELECTION_TIMEOUT_MS })
+    await stores.get(node)!.put(rowOf(key), Buffer.from(value), { timeoutMs: ELECTION_TIMEOUT_MS })
     return value
   })
   if (written === undefined) throw new Error(`round ${key}: ${JSON.stringify(value)} was not written`)
 }
 
 function rowOf(key: number): Uint8Array {
-  return utf8(`register/${key}`)
+  return Buffer.from(`register/${key}`)
 }

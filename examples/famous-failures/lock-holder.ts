@@ -1,9 +1,8 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { etcd } from '../../src/engines/etcd/etcd.ts'
-import { utf8 } from '../../src/foundation/bytes.ts'
-import { DureError } from '../../src/foundation/errors.ts'
-import { absent } from '../../src/ports/key-value/version.ts'
-import { pause } from '../../src/proof/clusters/wait-for.ts'
+import { absent, DureError } from 'dure'
+import { etcd } from 'dure/engines/etcd'
+import { askEtcd } from './gateway.ts'
 
 /** A process that acquires a lock and works until it learns that it has lost the lock. See `etcd-lock.ts`. */
 const { values } = parseArgs({
@@ -31,7 +30,7 @@ const holder = String(process.pid)
 await post('acquired', { holder, token: String(hold.token) })
 while (hold.isHeld()) {
   // The holder checks the lock, prepares a write, and writes. A pause after the check goes unnoticed.
-  await pause(WORK_MS)
+  await sleep(WORK_MS)
   const status = await post('use', { holder, ...(values.fence && { token: String(hold.token) }) })
   // The resource rejected the fencing token, so a newer holder has the lock.
   if (status === 412) break
@@ -45,24 +44,28 @@ async function post(path: string, query: Record<string, string>): Promise<number
 
 /** etcd's own lock: the `Lock` API under a renewed lease, as etcd's clients use it. */
 async function holdByLock(): Promise<Hold> {
-  const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL: ttlSeconds })
+  const { ID } = await askEtcd<{ ID: string }>(endpoint, '/v3/lease/grant', { TTL: ttlSeconds })
   let isAlive = true
   const keepAlive = async (): Promise<void> => {
     while (isAlive) {
-      const { result } = await ask<{ result: { TTL?: string } }>('/v3/lease/keepalive', { ID })
+      const { result } = await askEtcd<{ result: { TTL?: string } }>(endpoint, '/v3/lease/keepalive', { ID })
       // A response without a TTL means that the lease has expired.
       isAlive = result.TTL !== undefined
-      await pause((ttlSeconds * 1_000) / 3)
+      await sleep((ttlSeconds * 1_000) / 3)
     }
   }
   keepAlive().catch((error: unknown) => console.error(error))
   const name = Buffer.from(lock).toString('base64')
   // The revision of the lock request increases with every holder, so it serves as a fencing token.
-  const { header, key } = await ask<{ header: { revision: string }; key: string }>('/v3/lock/lock', {
-    name,
-    lease: ID,
-  })
-  const { kvs } = await ask<{ kvs: { create_revision: string }[] }>('/v3/kv/range', { key })
+  const { header, key } = await askEtcd<{ header: { revision: string }; key: string }>(
+    endpoint,
+    '/v3/lock/lock',
+    {
+      name,
+      lease: ID,
+    },
+  )
+  const { kvs } = await askEtcd<{ kvs: { create_revision: string }[] }>(endpoint, '/v3/kv/range', { key })
   return { token: Number(kvs[0]?.create_revision ?? header.revision), isHeld: () => isAlive }
 }
 
@@ -72,18 +75,12 @@ async function holdByLease(): Promise<Hold> {
   for (;;) {
     const lease = await store.lease({ ttlMs: ttlSeconds * 1_000 })
     try {
-      await store.put(utf8(lock), utf8(lease.id), { ifVersion: absent, lease })
+      await store.put(Buffer.from(lock), Buffer.from(lease.id), { ifVersion: absent, lease })
       return { token: lease.token, isHeld: () => !lease.signal.aborted }
     } catch (error) {
       if (!(error instanceof DureError) || error.code !== 'comparison-failed') throw error
       await lease.release()
-      await pause(100)
+      await sleep(100)
     }
   }
-}
-
-async function ask<Answer>(path: string, body: unknown): Promise<Answer> {
-  const response = await fetch(`http://${endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) })
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`)
-  return (await response.json()) as Answer
 }

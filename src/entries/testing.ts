@@ -26,6 +26,7 @@ export type {
   FaultKind,
   LinkDisturbance,
 } from '../proof/chaos/nemesis/cluster-under-test.ts'
+export { type TestEtcd, type TestEtcdOptions, testEtcd } from '../proof/clusters/etcd/test-etcd.ts'
 export {
   type TestMariadb,
   type TestMariadbOptions,

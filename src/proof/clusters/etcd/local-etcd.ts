@@ -29,8 +29,8 @@ export interface LocalEtcdOptions {
   readonly nodes: number
   /** The random generator for the delays on faulty links. */
   readonly random: Random
-  /** The directory for the logs, `node-1.log` and so on. */
-  readonly logDirectory: string
+  /** The directory for the logs, `node-1.log` and so on. If it is undefined, they are removed with the data. */
+  readonly logDirectory: string | undefined
   /** Called with a description of an unplanned event. */
   readonly onSurprise: (described: string) => void
 }
@@ -85,7 +85,8 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
   static async start(options: LocalEtcdOptions): Promise<LocalEtcd> {
     const program = findEtcd()
     if (program === undefined) {
-      const advice = 'install it (apt-get install etcd-server), set ETCD to its path, or pass --endpoints'
+      const advice =
+        'install it (apt-get install etcd-server), set ETCD to its path, or pass --endpoints to dure test'
       throw new DureError('invalid', `no etcd was found in PATH: ${advice}`)
     }
     const cluster = new LocalEtcd(options.random, await mkdtemp(join(tmpdir(), 'dure-test-etcd-')))
@@ -93,7 +94,10 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
       await cluster.#start(program, options)
     } catch (cause) {
       await cluster[Symbol.asyncDispose]()
-      const advice = `its logs are in ${options.logDirectory}`
+      const advice =
+        options.logDirectory === undefined
+          ? 'pass logDirectory to keep its logs'
+          : `its logs are in ${options.logDirectory}`
       throw new DureError('unavailable', `etcd did not start: ${(cause as Error).message}; ${advice}`, {
         cause,
       })
@@ -155,6 +159,10 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     this.links.cut(cuts)
   }
 
+  delay(link: Cut, delayMs: number): void {
+    this.links.delay(link, delayMs)
+  }
+
   async disturb(disturbance: LinkDisturbance | undefined): Promise<void> {
     this.links.disturb(disturbance)
   }
@@ -193,7 +201,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
       const process = new OwnedProcess({
         program,
         args,
-        logPath: join(logDirectory, `node-${node}.log`),
+        logPath: join(logDirectory ?? this.#data, `node-${node}.log`),
         onDeath: (ending) => onSurprise(`node ${node} exited unexpectedly (${ending}); see node-${node}.log`),
       })
       this.#proxies[i]!.behindPort = ports[nodes + i]!
