@@ -8,6 +8,7 @@ import { readProject } from './read-project.ts'
 import { checkBackoff } from './rules/backoff.ts'
 import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
+import { checkExampleImports } from './rules/example-imports.ts'
 import { checkFolderCycles } from './rules/folder-cycles.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
@@ -27,6 +28,7 @@ beforeAll(() => {
 
 test.for([
   ['imports follow the layers', checkImports],
+  ['an example imports only packages and its own files', checkExampleImports],
   ['there is no import cycle', checkCycles],
   ['there is no cycle between sibling folders', checkFolderCycles],
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
