@@ -111,7 +111,7 @@ export async function runNode(
       return { ...found, unreachable: [...unreachable].toSorted((a, b) => a - b) }
     }
     timeline.start(status, store, sampleLists)
-    const isLeading = (): boolean => opened.status.state === 'leader'
+    const isLeading = (): boolean => opened.groups[0]!.raft.role === 'leader'
     const links = new Links({ store, log, isLeading, directory: given.certificates ?? directory })
     const server = await startServer({
       node: {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { afterEach, expect, test, vi } from 'vitest'
 import { skipWithout } from '../../../../../test/suites/system-features.ts'
@@ -48,6 +49,21 @@ const open = (path: string, options: Partial<LmdbTablesOptions> = {}): Promise<T
 
 const close = (store: TableStore): Promise<void> => new Promise((resolve) => store.close(resolve))
 const flush = (table: Table): Promise<TablePosition> => new Promise((resolve) => table.flush(resolve))
+
+test('a frozen view returns stored rows of any size intact, and allocates small ones together', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const sizes = [0, 5_000, 70_000, 1_000_000, 20_000, ...Array.from({ length: 200 }, (_, size) => size)]
+  const rows = sizes.map((size, i) => ({ key: Uint8Array.of(i), value: new Uint8Array(size).fill(i) }))
+  table.commit(rows, at(1))
+  await flush(table)
+  const view = table.freeze()
+  const found = [...view.scan(Uint8Array.of(0), undefined)]
+  view.close()
+  await close(store)
+  expect(isDeepStrictEqual(found, rows)).toBe(true)
+  expect(new Set(found.flatMap(({ key, value }) => [key.buffer, value.buffer])).size).toBeLessThan(20)
+})
 
 test('a range that was empty shows its new rows before, during and after their flush', async () => {
   const store = await open(directory())

@@ -3,6 +3,7 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 import type { Row } from '../table.ts'
 import type { Database } from './environment.ts'
 import { afterGeneration, ROW_PREFIX_BYTES, rowName, rowPrefix, withPrefix } from './key.ts'
+import { pooledReader, type RangeReader } from './pooled-reader.ts'
 import { verifyRow } from './stored-row.ts'
 
 export type ReadTransaction = ReturnType<Database['useReadTransaction']>
@@ -18,6 +19,7 @@ const SHORT_RANGE_BYTES_MAX = 512
 export class StoredRows {
   readonly prefix: Uint8Array
   readonly #database: Database
+  readonly #rangeReader: RangeReader
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
   /**
@@ -32,6 +34,8 @@ export class StoredRows {
 
   constructor(database: Database, group: GroupId, generation: number, transaction?: ReadTransaction) {
     this.#database = database
+    // The rows of a snapshot are read in bulk, for a checksum or a response, and are not kept.
+    this.#rangeReader = transaction === undefined ? database : pooledReader(database)
     this.prefix = rowPrefix(group, generation)
     this.#end = afterGeneration(group, generation)
     this.#transaction = transaction === undefined ? undefined : { transaction }
@@ -74,7 +78,7 @@ export class StoredRows {
     const bounds = reverse
       ? { start: end, end: start, reverse, exclusiveStart: true, inclusiveEnd: true }
       : { start, end }
-    for (const { key, value } of this.#database.getRange({ ...bounds, ...this.#transaction })) {
+    for (const { key, value } of this.#rangeReader.getRange({ ...bounds, ...this.#transaction })) {
       const own = new Uint8Array(key.buffer, key.byteOffset + ROW_PREFIX_BYTES, key.length - ROW_PREFIX_BYTES)
       const row = { key: own, value: verifyRow(key, value) }
       sizeBytes += key.length + value.length
