@@ -30,7 +30,7 @@ const ONE_FILE_PER_CORE = '--maxWorkers=100%'
 const programSuites: readonly Suite[] = [
   {
     name: 'installation',
-    paths: ['test/package/package.test.ts', 'test/stack'],
+    paths: ['test/package/package.test.ts', 'test/package/page-commands.test.ts', 'test/stack'],
   },
   {
     name: 'engines',
