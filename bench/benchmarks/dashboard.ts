@@ -80,7 +80,7 @@ export async function dashboard(settings: Settings): Promise<Report> {
 interface Start {
   /** From the navigation until the first text is painted. */
   readonly paintedMs: number
-  /** Until the nodes, the timeline lanes and the first keys are shown. */
+  /** Until the nodes and the timeline lanes are shown. */
   readonly wholeMs: number
 }
 
@@ -156,8 +156,8 @@ async function start(browser: Browser, url: string): Promise<Start> {
   await page.goto(url, { waitUntil: 'commit' })
   return await page.evaluate<Start>(`(async () => {
     const painted = () => performance.getEntriesByName('first-contentful-paint')[0]
-    while (!painted() || !document.querySelector('.keys tbody tr')) {
-      if (performance.now() > ${WITHIN_MS}) throw new Error('the page shows no keys')
+    while (!painted() || !document.querySelector('.chart canvas.overlay')) {
+      if (performance.now() > ${WITHIN_MS}) throw new Error('the page shows no timeline')
       await new Promise(requestAnimationFrame)
     }
     return { paintedMs: painted().startTime, wholeMs: performance.now() }
@@ -174,9 +174,8 @@ async function openTabs(browser: Browser, url: string) {
       document.dispatchEvent(new Event('visibilitychange'))`)
   for (let tab = 0; tab < TABS; tab++) {
     const page = await context.newPage()
-    await page.goto(url)
-    if (tab % 2 === 1) await page.locator('#tab-Queues').click()
-    await page.locator('#tab-panel tbody tr').first().waitFor()
+    await page.goto(`${url}/#/${tab % 2 === 0 ? 'data' : 'queues'}`)
+    await page.locator('tbody tr').first().waitFor()
     await setHidden(page, true)
   }
   const setAll = async (isHidden: boolean): Promise<void> => {

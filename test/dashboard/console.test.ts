@@ -216,7 +216,7 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await click('link', 'Schedules')
     await click('button', 'Pause daily')
     await page.getByRole('button', { name: 'Resume daily' }).waitFor()
-    await click('button', 'Run daily now')
+    await click('button', 'Run now: daily')
     await confirm('Run now')
     expect(await digests.count()).toMatchObject({ waiting: 1 })
     await page.goto(`${origin}/support/#/schedules`)

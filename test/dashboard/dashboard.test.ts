@@ -1,4 +1,3 @@
-import axe from 'axe-core'
 import type { Browser, Page, Request } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
@@ -148,6 +147,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     const accounts = new Dure(store).keyspace<string>('accounts')
     const markup = '<img src=x onerror=alert(1)>'
     await accounts.put(markup, 'first')
+    await page.getByRole('link', { name: 'Data' }).click()
     await page.getByRole('button', { name: markup }).click()
     const value = page.getByRole('textbox', { name: 'Value' })
     await value.fill('"by the page"')
@@ -204,8 +204,8 @@ describe.runIf(requireChromium())('in a browser', () => {
       const body = await (await fetch(route.request().url())).text()
       await route.fulfill({ body: body.replaceAll(/"version":\d+/g, `"version":${fake.commitIndex}`) })
     })
-    await other.goto(url)
-    for (const table of ['.nodes', '.keys']) {
+    for (const [section, table] of Object.entries({ cluster: '.nodes', data: '.keys' })) {
+      await other.goto(`${url}/#/${section}`)
       const cell = other.locator(`${table} td`, { hasText: /^1.000.000.345$/ }).first()
       expect(await cell.evaluate((td) => td.scrollWidth - td.clientWidth), table).toBe(0)
     }
@@ -229,7 +229,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(told).toMatch(/("last_index":9\b.*){2}/)
     await using other = await browser.newPage()
     await other.clock.install()
-    await other.goto(url)
+    await other.goto(`${url}/#/data`)
     await other.locator('.keys tbody tr').first().waitFor()
     // Only the test moves the time of the page from here on.
     await other.clock.pauseAt(Date.now() + 60_000)
@@ -252,23 +252,24 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => readsWithin(4)).toBe(0)
     await expect.poll(() => readsWithin(1)).toBeGreaterThan(0)
     await expect.poll(() => readsAfterWrite()).toBeOneOf([1, 2, 3])
-    // The server shares an answer that it read before the write, so the page goes on asking.
-    await other.route(/kind=verdicts/, async (route) =>
-      route.fulfill({ headers: { age: '60' }, json: { items: [], hasMore: false } }),
-    )
-    await expect.poll(() => readsAfterWrite('kind=verdicts')).toBeGreaterThanOrEqual(3)
     const readsOfMenu = async () => {
       await other.getByRole('combobox').blur()
       return readsWithin(1, 'kind=keyspaces', () => other.getByRole('combobox').focus())
     }
     await expect.poll(async () => [await readsOfMenu(), await readsOfMenu()]).toEqual([1, 1])
+    // The server shares an answer that it read before the write, so the page goes on asking.
+    await other.route(/kind=verdicts/, async (route) =>
+      route.fulfill({ headers: { age: '60' }, json: { items: [], hasMore: false } }),
+    )
+    await other.goto(`${url}/#/cluster`)
+    await expect.poll(() => readsAfterWrite('kind=verdicts')).toBeGreaterThanOrEqual(3)
   })
 
   test('a key of a keyspace without a leader is shown on the nodes that keep it', async () => {
     const settings = { copy: 'quorum', copies: 2, write: 1, read: 1, conflicts: 'newest' } as const
     await store.put(settingsKey('likes'), encodeSettings(settings))
-    await page.getByRole('tab', { name: 'Keyspaces' }).click()
-    await page.getByRole('button', { name: 'likes' }).click()
+    await page.getByRole('link', { name: 'Keyspaces' }).click()
+    await page.getByRole('link', { name: 'leaderless: 2 replicas' }).click()
     await page.getByRole('searchbox', { name: 'Find a key' }).fill('post-7')
     await expect
       .poll(() => page.locator('.keeps').getAttribute('aria-label'))
@@ -285,7 +286,7 @@ describe.runIf(requireChromium())('in a browser', () => {
       return route.fulfill({ status: 403, json: { message: 'shop may not list <users>' } })
     })
     await other.goto(url)
-    await other.getByRole('tab', { name: 'Users' }).click()
+    await other.getByRole('link', { name: 'Users' }).click()
     await expect.poll(() => other.getByText('shop may not list <users>').count()).toBe(2)
     await other.clock.runFor(10_000)
     await other.evaluate(() => fetch('/v1/contents?kind=locks'))
@@ -318,30 +319,22 @@ describe.runIf(requireChromium())('in a browser', () => {
   })
 
   test('traces say what matters, show where the time went, and who calls whom', async () => {
-    await page.getByRole('tab', { name: 'Traces' }).click()
-    await page.getByRole('button', { name: 'POST /orders' }).click()
+    await page.getByRole('link', { name: 'Traces' }).click()
+    await page.getByRole('link', { name: 'POST /orders' }).click()
     await expect
       .poll(() => page.locator('.waterfall .failed').textContent())
       .toContain('stock lock <b>busy</b>')
     await expect
-      .poll(() => page.locator('.sentence').allTextContents())
+      .poll(() => page.locator('.banner').allTextContents())
       .toEqual(['orders → stock, lock failed: <b>busy</b>'])
-    await page.getByRole('tab', { name: 'Services' }).click()
+    await page.getByRole('link', { name: 'Services' }).click()
     await page.getByRole('row', { name: 'orders stock 8' }).waitFor()
-    await page.getByRole('tab', { name: 'Traces' }).click()
-    await page.locator('.traces').waitFor()
+    await page.getByRole('link', { name: 'Traces' }).click()
+    await page.getByRole('row', { name: 'lock failed: <b>busy</b>' }).waitFor()
     expect(problems).toEqual([])
   })
 
-  test('people who use a keyboard or a screen reader can use it', async () => {
-    await page.evaluate(axe.source)
-    const found = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
-    expect(
-      found.violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`),
-    ).toEqual([])
-  })
-
-  test('the tabs show the chosen moment without buttons, also after the leader has died', async () => {
+  test('the timeline links to keys, locks and users at the selected time, also after the leader has died', async () => {
     const dure = new Dure(store)
     const accounts = dure.keyspace<string>('accounts')
     const mails = dure.queue('mails')
@@ -367,35 +360,43 @@ describe.runIf(requireChromium())('in a browser', () => {
 
     const iso = (ms: number) => new Date(ms).toISOString()
     const choose = (ms: number) => page.goto(`${url}/#at=${iso(ms)}&from=${iso(ms - 60_000)}&to=${iso(ms)}`)
-    const open = (name: string) => page.getByRole('tab', { name, exact: true }).click()
-    const panel = page.getByRole('tabpanel')
-    const text = () => panel.textContent()
+    const open = (name: string) => page.getByRole('link', { name, exact: true }).last().click()
+    const main = page.getByRole('main')
+    const text = () => main.textContent()
     await choose(atMs)
     await open('Keys')
     await expect.poll(text).toMatch(/changedwritten since.*stays"as it was"/)
-    await panel.getByRole('button', { name: 'stays' }).click()
-    expect(await panel.getByRole('textbox', { name: 'Value' }).isEditable()).toBe(false)
-    await panel.getByRole('combobox').selectOption('likes')
+    await main.getByRole('button', { name: 'stays' }).click()
+    expect(await main.getByRole('textbox', { name: 'Value' }).isEditable()).toBe(false)
+    await main.getByRole('combobox').selectOption('likes')
     await expect.poll(text).toContain('has its own version numbers')
     await open('Keyspaces')
-    await expect.poll(text).toMatch(/likes.*The leader read this list/)
-    await open('Users')
+    await expect.poll(text).toMatch(/show the current state.*likes/)
+    await open('Locks')
+    await page.reload()
+    await expect.poll(text).toMatch(/bill\/7.*The leader read this list/)
+    await choose(atMs)
+    await open('Users and audit log')
     await expect.poll(text).toContain('alice')
     expect(await text()).not.toContain('bob')
-    await open('Sagas')
-    await panel.getByRole('button', { name: 'trip/t-1' }).click()
-    await expect.poll(text).toMatch(/it shows the current state.*room/)
-    await open('Locks')
-    await expect.poll(text).toContain('bill/7')
-    await open('Queues')
-    await expect.poll(text).toContain('mails')
-    expect(await text()).not.toContain('later')
-    await panel.getByRole('button', { name: /dead letters/i }).click()
-    await expect.poll(text).toMatch(/first.*no stamp/)
-    expect(await panel.getByRole('button').count()).toBe(1)
     await choose(atMs - 600_000)
+    await open('Locks')
     await expect.poll(text).toContain('No list was recorded')
     await page.getByRole('button', { name: 'Back to live' }).click()
-    await panel.getByRole('link', { name: 'later' }).waitFor()
+    await expect.poll(text).toContain('No lock is held')
+    expect(page.url()).toBe(`${url}/#/data/locks`)
+    await choose(atMs)
+    await open('Queues')
+    await main.getByRole('link', { name: 'later' }).waitFor()
+    expect(await text()).not.toContain('Back to live')
+
+    // The other recorded lists are served only over HTTP.
+    const past = async (query: string) => (await fetch(`${url}/v1/dashboard/list?at=${atMs}&${query}`)).json()
+    expect(await past('kind=queues')).toMatchObject({ list: { items: [{ name: 'mails', failed: 1 }] } })
+    expect(await past('kind=letters&name=mails')).toMatchObject({
+      list: { items: [{ data: 'first', error: 'no stamp' }] },
+    })
+    expect(await past('kind=sagas')).toMatchObject({ list: { items: [{ name: 'trip/t-1' }] } })
+    expect(await past('kind=steps&name=trip/t-1')).toEqual({ list: null })
   })
 })

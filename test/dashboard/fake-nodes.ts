@@ -5,7 +5,7 @@ import type { KeyspaceStatus, PartitionsStatus } from '../../src/cluster/wire/no
 import type { ClusterAction } from '../../src/dashboard/action.ts'
 import type { ObservedNode } from '../../src/server/observer/cluster-observer.ts'
 import type { ProcessState } from '../../src/server/observer/dashboard-state.ts'
-import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
+import type { BlockStatistics, ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
 import type {
   ServiceGraphJson,
   SpanJson,
@@ -18,6 +18,8 @@ export class FakeNodes {
   readonly acted: ClusterAction[] = []
   /** What node 2 reports as the leader. */
   lists: ListReading['changed'] = {}
+  blocks: Omit<BlockStatistics, 'at_ms'> | undefined
+  hasTrace = true
   commitIndex = 9
   /** The end of the logs; while it is undefined, they grow all the time. */
   lastIndex: number | undefined
@@ -56,8 +58,9 @@ export class FakeNodes {
 const serverOf = (node: number, fake: FakeNodes): Server =>
   createServer((request, response) => {
     const path = /^\/(status|v1\/(?:timeline|traces\/|traces|service-graph))/.exec(request.url!)?.[1]
-    response.writeHead(path === undefined ? 404 : 200, { 'content-type': 'application/json' })
-    response.end(JSON.stringify(path === undefined ? {} : answers[path]!(node, fake)))
+    const body = path === undefined ? undefined : answers[path]!(node, fake)
+    response.writeHead(body === undefined ? 404 : 200, { 'content-type': 'application/json' })
+    response.end(JSON.stringify(body ?? {}))
   })
 
 const statusOf = (node: number, { lastIndex = Date.now(), partitions, keyspaces }: FakeNodes) => ({
@@ -72,7 +75,7 @@ const statusOf = (node: number, { lastIndex = Date.now(), partitions, keyspaces 
   members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
 })
 
-function timelineOf(node: number, { lists, commitIndex }: FakeNodes): TimelineJson {
+function timelineOf(node: number, { lists, blocks, commitIndex }: FakeNodes): TimelineJson {
   const now_ms = Date.now()
   const state = node === 2 ? 'leader' : 'follower'
   const figures = {
@@ -88,7 +91,7 @@ function timelineOf(node: number, { lists, commitIndex }: FakeNodes): TimelineJs
     now_ms,
     states: [{ at_ms: now_ms - 60_000, state, term: 4, leader_id: 2, voted_for: 2, unreachable: [] }],
     seconds: [{ at_ms: now_ms - 100, ...figures }],
-    blocks: [],
+    blocks: node === 2 && blocks !== undefined ? [{ at_ms: now_ms, ...blocks }] : [],
     lists: node === 2 ? [{ at_ms: now_ms, changed: lists }] : [],
   }
 }
@@ -122,7 +125,7 @@ const answers: Readonly<Record<string, (node: number, fake: FakeNodes) => unknow
   status: statusOf,
   'v1/timeline': timelineOf,
   'v1/traces': (): TracesJson => ({ traces: [trace], dropped_spans: 0 }),
-  'v1/traces/': () => trace,
+  'v1/traces/': (_, { hasTrace }) => (hasTrace ? trace : undefined),
   'v1/service-graph': (): ServiceGraphJson => ({
     calls: [{ from: 'orders', to: 'stock', calls: 4, errors: 1, p50_ms: 1, p99_ms: 2 }],
   }),

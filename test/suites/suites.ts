@@ -46,6 +46,7 @@ const programSuites: readonly Suite[] = [
       'test/dashboard/console.test.ts',
       'test/dashboard/dashboard.test.ts',
       'test/dashboard/queues.test.ts',
+      'test/dashboard/sections.test.ts',
       'test/dashboard/stories.test.ts',
       'test/dashboard/tour.test.ts',
     ],

@@ -1,10 +1,14 @@
+import type { CountedQueue } from '../../blocks/queue/inspect.ts'
 import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
 import { blockMetrics } from '../../metrics/block-metrics.ts'
 import type { Metric } from '../../metrics/metric.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { readQueueStatistics } from './queue-statistics.ts'
-import type { BlockStatistics } from './timeline-json.ts'
+import type { BlockStatistics, BlockTotal } from './timeline-json.ts'
+
+/** The metrics count this many runs of a saga, and dead letters of a consumer group. */
+const COUNTED_MAX = 1_000
 
 /**
  * Computes totals over all queues, topics, locks, sagas and services. The number of rows read is capped, as for
@@ -26,7 +30,27 @@ export async function readBlockStatistics(store: KeyValueStore): Promise<Omit<Bl
     sagas_open: sum('dure_sagas'),
     sagas_stuck: sum('dure_sagas', 'stuck'),
     ...services,
+    lower_bounds: lowerBounds(queues, metrics),
   }
+}
+
+/** The totals that may be too low, because a count reached its limit or its rows could not be read. */
+function lowerBounds(queues: readonly CountedQueue[], metrics: readonly Metric[]): BlockTotal[] {
+  const hasFailed = (collector: string): boolean =>
+    metrics.some(({ labels, value }) => labels?.collector === collector && value === 0)
+  const partial = queues.filter(({ isPart }) => isPart)
+  const totals: BlockTotal[] = []
+  if (partial.some(({ waiting, delayed }) => waiting + delayed > 0)) totals.push('jobs_waiting')
+  if (
+    partial.some(({ failed }) => failed > 0) ||
+    hasFailed('topics') ||
+    sumMetrics(metrics, 'dure_group_dead_letters') >= COUNTED_MAX
+  )
+    totals.push('dead_letters')
+  if (hasFailed('topics')) totals.push('events_behind')
+  if (hasFailed('sagas') || sumMetrics(metrics, 'dure_sagas') >= COUNTED_MAX)
+    totals.push('sagas_open', 'sagas_stuck')
+  return totals
 }
 
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const

@@ -1,4 +1,4 @@
-import { countQueues, type QueueSummary, sampleQueues } from '../../blocks/queue/inspect.ts'
+import { type CountedQueue, countQueues, sampleQueues } from '../../blocks/queue/inspect.ts'
 import { LOCAL_READ } from '../../metrics/block-metrics.ts'
 import { QUEUE_SAMPLE_LIMITS } from '../../metrics/queue-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -13,14 +13,17 @@ const COUNTING = { ...LOCAL_READ, limit: 1_000 } as const
  * exceeds its row limit, it falls back to `sampleQueues`, which copes with large backlogs but costs four reads per
  * queue.
  */
-export async function readQueueStatistics(store: KeyValueStore): Promise<QueueSummary[]> {
+export async function readQueueStatistics(store: KeyValueStore): Promise<CountedQueue[]> {
   try {
-    const queues: QueueSummary[] = []
+    const queues: CountedQueue[] = []
     for await (const queue of countQueues({ store: limitedStore(store), runtime: nodeTime }, COUNTING))
       queues.push(queue)
     return queues
   } catch {
     // A node that cannot read its store yet has no queues to report.
-    return sampleQueues({ store, runtime: nodeTime }, QUEUE_SAMPLE_LIMITS, LOCAL_READ).catch(() => [])
+    const sampled = await sampleQueues({ store, runtime: nodeTime }, QUEUE_SAMPLE_LIMITS, LOCAL_READ).catch(
+      () => [],
+    )
+    return sampled.map((queue) => ({ ...queue, isPart: true }))
   }
 }

@@ -9,6 +9,7 @@ export type SecondStatistics = JsonOf<typeof secondStatistics>
 
 /** Totals for queues, topics and locks, which the leader samples every few seconds. */
 export type BlockStatistics = JsonOf<typeof blockStatistics>
+export type BlockTotal = Exclude<keyof BlockStatistics, 'at_ms' | 'lower_bounds'>
 
 /**
  * The dashboard lists whose history the timeline keeps. Users and the audit log must not be among them, because reading

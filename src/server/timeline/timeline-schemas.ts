@@ -37,4 +37,8 @@ export const blockStatistics = z.object({
   sagas_stuck: count.meta({ description: 'Sagas that need an operator.' }),
   service_processes: count.meta({ description: 'Registered service instances.' }),
   open_breakers: count,
+  lower_bounds: z.array(z.string()).optional().meta({
+    description:
+      'The fields of jobs, events and sagas whose true value may be higher, because not all rows were read.',
+  }),
 })

@@ -130,6 +130,35 @@ test('the leader reads blocks again when the log has moved, and otherwise about 
   ])
 })
 
+test('lists that are slow to read do not delay the totals', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  const kept = new Timeline(1, () => performance.now())
+  onTestFinished(() => {
+    kept.close()
+    vi.useRealTimers()
+  })
+  kept.start(
+    () => ({ ...status(), state: 'leader', applied_index: performance.now() }),
+    new ReferenceStore(new ReferenceModel()),
+    () => new Promise((resolve) => setTimeout(resolve, 500, {})),
+  )
+  await vi.advanceTimersByTimeAsync(31_000)
+  expect(kept.read().blocks).toHaveLength(6)
+  expect(kept.read().lists).toHaveLength(1)
+})
+
+test('a total that stopped at its limit is marked as a lower bound', async () => {
+  await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  const mails = dure.queue('mails')
+  await Promise.all(Array.from({ length: 1_000 }, () => mails.add('a job')))
+  expect(await readBlockStatistics(dure.store)).toMatchObject({ jobs_waiting: 1_000, lower_bounds: [] })
+  await mails.add('one more')
+  expect(await readBlockStatistics(dure.store)).toMatchObject({
+    jobs_waiting: 1_000,
+    lower_bounds: ['jobs_waiting'],
+  })
+})
+
 test('many small queues are counted with a few reads', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const dure = new Dure(store)

@@ -65,10 +65,9 @@ export class Timeline {
   #stampedMs = 0
   /** The last log index, and the number of the sample in which it last changed. */
   #logEnd = { index: 0, sample: 0 }
-  #blocksRead: { readonly index: number; readonly atMs: number } | undefined
   #changed: ReturnType<typeof withResolvers<void>> | undefined
   #timer: NodeJS.Timeout | undefined
-  #blocksTimer: NodeJS.Timeout | undefined
+  readonly #storeTimers = new Set<NodeJS.Timeout>()
   #isClosed = false
 
   constructor(nodeId: number, nowMs: () => number = sinceEpochMs) {
@@ -86,7 +85,15 @@ export class Timeline {
   start(status: () => NodeStatus, store: KeyValueStore, sampleLists: ListSampler): void {
     this.#timer = setInterval(() => this.sample(status()), SAMPLE_INTERVAL_MS)
     this.#timer.unref()
-    this.#sampleBlocks(status, store, sampleLists, BLOCKS_INTERVAL_MS)
+    // The lists take much longer to read than the totals, and must not make the totals stale.
+    this.#sampleStore(status, async () => {
+      const statistics = await readBlockStatistics(store)
+      this.#blocks.push({ at_ms: this.#stamp(), ...statistics })
+    })
+    this.#sampleStore(status, async () => {
+      const changed = await sampleLists(store)
+      this.#lists.add({ at_ms: this.#stamp(), changed })
+    })
   }
 
   recordLatency(tookMs: number, isError: boolean): void {
@@ -107,38 +114,26 @@ export class Timeline {
     this.#changed = undefined
   }
 
-  /**
-   * Schedules the next sample of queues, topics and locks. Only the leader takes it, because it has the newest data.
-   */
-  #sampleBlocks(
-    status: () => NodeStatus,
-    store: KeyValueStore,
-    sampleLists: ListSampler,
-    afterMs: number,
-  ): void {
-    this.#blocksTimer = setTimeout(async () => {
-      const beganMs = performance.now()
-      const { state, applied_index: index } = status()
-      const last = this.#blocksRead
-      const isKnown = last?.index === index && this.#nowMs() - last.atMs < UNCHANGED_BLOCKS_MS
-      if (state === 'leader' && !isKnown) {
-        const statistics = await readBlockStatistics(store)
-        const changed = await sampleLists(store)
-        const at_ms = this.#stamp()
-        this.#blocks.push({ at_ms, ...statistics })
-        this.#lists.add({ at_ms, changed })
-        this.#blocksRead = { index, atMs: at_ms }
-      }
-      if (this.#isClosed) return
-      const tookMs = performance.now() - beganMs
-      this.#sampleBlocks(
-        status,
-        store,
-        sampleLists,
-        Math.min(BLOCKS_INTERVAL_MS_MAX, Math.max(BLOCKS_INTERVAL_MS, 100 * tookMs)),
-      )
-    }, afterMs)
-    this.#blocksTimer.unref()
+  /** Repeats `read` while this node is the leader, which has the newest data. */
+  #sampleStore(status: () => NodeStatus, read: () => Promise<void>): void {
+    let last: { readonly index: number; readonly atMs: number } | undefined
+    const sampleAfter = (delayMs: number): void => {
+      const timer = setTimeout(async () => {
+        this.#storeTimers.delete(timer)
+        const beganMs = performance.now()
+        const { state, applied_index: index } = status()
+        const isKnown = last?.index === index && this.#nowMs() - last.atMs < UNCHANGED_BLOCKS_MS
+        if (state === 'leader' && !isKnown) {
+          await read()
+          last = { index, atMs: this.#nowMs() }
+        }
+        if (this.#isClosed) return
+        const tookMs = performance.now() - beganMs
+        sampleAfter(Math.min(BLOCKS_INTERVAL_MS_MAX, Math.max(BLOCKS_INTERVAL_MS, 100 * tookMs)))
+      }, delayMs)
+      this.#storeTimers.add(timer.unref())
+    }
+    sampleAfter(BLOCKS_INTERVAL_MS)
   }
 
   /** Records a sample of the node's status. Called four times per second. */
@@ -192,7 +187,7 @@ export class Timeline {
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
-    clearTimeout(this.#blocksTimer)
+    for (const timer of this.#storeTimers) clearTimeout(timer)
   }
 
   /**

@@ -3,6 +3,7 @@ import type { FunctionComponent } from 'preact'
 import { href } from '../view/address.ts'
 import { tourMessages } from '../view/tour-messages.ts'
 import { ClusterSection } from './cluster/cluster-section.tsx'
+import { LiveMark } from './cluster/headline.tsx'
 import { DataSection } from './data/data-section.tsx'
 import { language, setLanguage, shellText } from './language.tsx'
 import { OverviewSection } from './overview/overview-section.tsx'
@@ -13,7 +14,7 @@ import { ChangeOverlays } from './shell/change-button.tsx'
 import { consoleInfo, hasTraces, isReadOnly } from './shell/console-info.ts'
 import { address } from './shell/location.ts'
 import { Badge, NotFound, type SectionProps } from './shell/parts.tsx'
-import { hasNodes } from './state.ts'
+import { hasNodes, selectedAt } from './state.ts'
 import { TopicsSection } from './topics/topics-section.tsx'
 import { ServicesSection } from './traces/services.tsx'
 import { TracesSection } from './traces/traces.tsx'
@@ -46,6 +47,10 @@ export const currentSection = computed(() => {
   return offered.value.find((section) => section === name)
 })
 
+export const isTimelinePage = computed(
+  () => currentSection.value === 'cluster' && address.value.path.length < 2,
+)
+
 /** The header, the navigation and the current section. */
 export function App() {
   const text = shellText.value
@@ -74,7 +79,12 @@ export function App() {
           <button type="button" id="theme" />
         </div>
       </header>
-      <main class={section === 'cluster' ? 'page' : 'page console contents'}>
+      <main class={isTimelinePage.value ? 'page' : 'page console contents'}>
+        {!isTimelinePage.value && selectedAt.value !== undefined && (
+          <div class="top">
+            <LiveMark />
+          </div>
+        )}
         <Shown path={address.value.path.slice(1)} />
       </main>
       <ChangeOverlays />

@@ -2,7 +2,7 @@ import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
 import type { Capabilities } from '../../../server/api/console/capabilities-route.ts'
 import { listenToTheme } from '../common/page/theme.ts'
-import { App, currentSection } from './app.tsx'
+import { App, currentSection, isTimelinePage } from './app.tsx'
 import { redrawLanes } from './cluster/lanes.tsx'
 import { language, messages, shellText } from './language.tsx'
 import { get, listenToServer, loadInitialState } from './polling/server.ts'
@@ -51,7 +51,7 @@ document.addEventListener('visibilitychange', () => (isHidden.value = document.h
 function titleParts(): readonly string[] {
   const section = currentSection.value
   if (section === undefined) return []
-  if (section !== 'cluster')
+  if (!isTimelinePage.value)
     return [...address.value.path.slice(1).slice(-1), shellText.value.sections[section]]
   // A hidden tab does not poll, so its title must not keep claiming that the cluster is healthy.
   const isCurrent = dashboardState.value !== undefined && lostSince.value === undefined && !isHidden.value

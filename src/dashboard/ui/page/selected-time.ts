@@ -1,10 +1,10 @@
 import { batch, computed, signal } from '@preact/signals'
 import type { TimeRange } from '../common/scale.ts'
-import { href } from '../view/address.ts'
+import { href, type Query } from '../view/address.ts'
 import { KEPT_MS } from '../view/histories.ts'
 import { windowFor } from '../view/series.ts'
 import { address, replaceAddress } from './shell/location.ts'
-import { histories, now, selectedAt } from './state.ts'
+import { hasNodes, histories, now, selectedAt } from './state.ts'
 
 /**
  * The timeline's visible range at the moment the user selected a time. The axis stays there until the view is live
@@ -28,25 +28,33 @@ export function goLive(): void {
   frozen.value = undefined
 }
 
-/**
- * Keeps the selection in the address of the cluster page (`#/cluster?at=…&from=…&to=…`), so that a link shows the same
- * time and range. The other sections always show the present.
- */
+/** The sections that can show a past time. The others always show the present. */
+const SECTIONS_WITH_HISTORY = ['cluster', 'data', 'services', 'traces']
+
+/** Like `href`, but the link keeps the selected time and the timeline's range, if a time is selected. */
+export function hrefAtSelectedTime(path: readonly string[], query: Query = {}): string {
+  const at = selectedAt.value
+  if (at === undefined) return href(path, query)
+  const text = (ms: number): string => new Date(ms).toISOString()
+  return href(path, { ...query, at: text(at), from: text(range.value.from), to: text(range.value.to) })
+}
+
+/** Keeps the selection in the address (`#/cluster?at=…&from=…&to=…`), so that a link shows the same time and range. */
 export function keepTimeInAddress(): void {
   address.subscribe(({ path, query }) => {
     const [at, from, to] = ['at', 'from', 'to'].map((name) => Date.parse(query[name] ?? ''))
     const isAxis = from! <= at! && at! <= to! && to! - from! <= KEPT_MS
+    const hasHistory = hasNodes.value && SECTIONS_WITH_HISTORY.includes(path[0] ?? '')
     batch(() => {
-      if (path[0] !== 'cluster' || !isAxis) return goLive()
+      if (!hasHistory || !isAxis) return goLive()
       frozen.value = { from: from!, to: to! }
       selectedAt.value = at
     })
   })
   selectedAt.subscribe((at) => {
     const { path, query } = address.value
-    const text = (ms: number): string => new Date(ms).toISOString()
-    const { from, to } = range.value
-    if (at !== undefined) replaceAddress(href(['cluster'], { at: text(at), from: text(from), to: text(to) }))
-    else if (query.at !== undefined) replaceAddress(href(path))
+    if (at !== undefined) replaceAddress(hrefAtSelectedTime(path.length === 0 ? ['cluster'] : path, query))
+    else if (query.at !== undefined)
+      replaceAddress(href(path, { ...query, at: undefined, from: undefined, to: undefined }))
   })
 }

@@ -23,7 +23,7 @@ test('failures come before backlogs, and work that is moving is no finding', () 
   expect(findingsOf(blocks, 1_000_000).map(({ what, href }) => `${what} ${href}`)).toEqual([
     'stuckRuns #/sagas/trip?state=stuck',
     'failedRuns #/sagas/trip?state=failed',
-    'failedJobs #/queues/mails?state=failed',
+    'deadLetters #/queues/mails?state=failed',
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',
     'paused #/queues/held?state=waiting',

@@ -10,10 +10,9 @@ const LATE_MS = 60_000
 /** Something on the overview that needs an operator's attention. */
 export interface Finding {
   readonly what:
-    | 'failedJobs'
+    | 'deadLetters'
     | 'stuckRuns'
     | 'failedRuns'
-    | 'deadEvents'
     | 'failedSchedule'
     | 'paused'
     | 'backlog'
@@ -54,7 +53,7 @@ function ofQueue({ name, failed, waiting, paused, oldest_wait_ms, is_lower_bound
   const common = { section: 'queues', name, isLowerBound: is_lower_bound } as const
   const inState = (state: string): string => href(['queues', name], { state })
   return [
-    { ...common, what: 'failedJobs', count: failed, href: inState('failed') },
+    { ...common, what: 'deadLetters', count: failed, href: inState('failed') },
     {
       ...common,
       what: paused ? 'paused' : 'backlog',
@@ -84,7 +83,7 @@ const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
       href: href(['topics', topic.name, 'groups', name]),
     } as const
     return [
-      { ...common, what: 'deadEvents', count: dead_letters, isLowerBound: is_lower_bound },
+      { ...common, what: 'deadLetters', count: dead_letters, isLowerBound: is_lower_bound },
       {
         ...common,
         what: members === 0 ? 'noMembers' : 'lag',
@@ -99,7 +98,7 @@ const ofSchedule = ({ name, runs: [last] }: DeclaredSchedule): Finding => ({
   what: 'failedSchedule',
   section: 'schedules',
   name,
-  href: href(['schedules', 'declared']),
+  href: href(['schedules']),
   count: last?.error === undefined ? 0 : 1,
   isLowerBound: false,
 })

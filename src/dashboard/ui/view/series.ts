@@ -1,4 +1,4 @@
-import type { BlockStatistics } from '../../../server/timeline/timeline-json.ts'
+import type { BlockTotal } from '../../../server/timeline/timeline-json.ts'
 import type { TimeRange } from '../common/scale.ts'
 import { entriesBehind, type NodeHistory, segmentsOf } from './histories.ts'
 
@@ -7,6 +7,8 @@ export interface Series {
   /** The timestamp of each sample, in order. */
   readonly at: readonly number[]
   readonly values: readonly number[]
+  /** For each sample, whether the true value may be higher. */
+  readonly isLowerBound?: readonly boolean[]
 }
 
 /**
@@ -69,12 +71,13 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
  * A time series of a statistic about building blocks, such as queues. Only leaders take these samples, so those of
  * successive leaders are merged in time order.
  */
-export function blockSeries(
-  histories: readonly NodeHistory[],
-  name: Exclude<keyof BlockStatistics, 'at_ms'>,
-): Series {
+export function blockSeries(histories: readonly NodeHistory[], name: BlockTotal): Series {
   const all = histories.flatMap(({ blocks }) => blocks).toSorted((a, b) => a.at_ms - b.at_ms)
-  return { at: all.map(({ at_ms }) => at_ms), values: all.map((statistics) => statistics[name] ?? 0) }
+  return {
+    at: all.map(({ at_ms }) => at_ms),
+    values: all.map((statistics) => statistics[name] ?? 0),
+    isLowerBound: all.map(({ lower_bounds = [] }) => lower_bounds.includes(name)),
+  }
 }
 
 /** The last value at or before `ms`. Undefined if there is none, or it is older than `holdMs`. */
@@ -82,6 +85,10 @@ export function valueAt({ at, values }: Series, ms: number, holdMs: number): num
   const index = at.findLastIndex((each) => each <= ms)
   return index === -1 || ms - at[index]! > holdMs ? undefined : values[index]
 }
+
+/** Whether the last value at or before `ms` is only a lower bound. */
+export const isLowerBoundAt = ({ at, isLowerBound }: Series, ms: number): boolean =>
+  isLowerBound?.[at.findLastIndex((each) => each <= ms)] ?? false
 
 /** The periods in which any node was neither leader nor follower, with overlapping ones merged. */
 export function troubledTimes(histories: readonly NodeHistory[], fromMs: number, toMs: number) {

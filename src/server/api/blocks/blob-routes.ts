@@ -30,6 +30,7 @@ const blobInfo = z.object({
   created_at_ms: z.number(),
   expires_at_ms: z.number().optional(),
 })
+export type ListedBlob = z.output<typeof blobInfo>
 
 export const blobRoutes: readonly Route[] = [
   route({

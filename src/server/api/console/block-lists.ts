@@ -35,7 +35,7 @@ const lockList = (kind: LockKind) =>
     },
   })
 
-/** The lists that the timeline samples. Their fields are a released format; any other list is a route in `../blocks/`. */
+/** The lists that the timeline samples. Their fields are a released format. */
 export const blockLists = {
   locks: lockList('lock'),
   elections: lockList('election'),

@@ -38,7 +38,7 @@ test('each kind of item is reported, and the text of errors and names is unchang
   expect((await lists.keyspaces.readPage(store)).items).toEqual([
     { name: 'accounts' },
     { name: 'zoo' },
-    { name: 'likes', hasSettings: true },
+    { name: 'likes', hasSettings: true, settings: expect.objectContaining({ copy: 'quorum' }) },
   ])
   expect((await lists.queues.readPage(store)).items).toMatchObject([
     { name: 'mails', delayed: 1, failed: 1, isPart: false },
@@ -74,6 +74,26 @@ test('users are reported without their credentials; so are keyspaces, services, 
     { name: 'order', processes: [{ url: 'http://a', by: 'p', since: 7 }], breakers: [] },
   ])
   expect(await items('verdicts')).toMatchObject([verdict])
+})
+
+test('only the keyspaces that Dure itself writes are internal', async () => {
+  await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  await dure.blobs('photos').put('a', utf8('x'))
+  for (const name of ['dure-fans', 'dure-holds', 'dure-imports']) await dure.keyspace(name).put('a', 1)
+  const { items } = await lists.keyspaces.readPage(dure.store)
+  expect(items).toHaveLength(4)
+  expect(items.filter(({ isInternal }) => !isInternal)).toEqual([{ name: 'dure-fans' }])
+})
+
+test('the entries of a cache are counted up to a limit', async () => {
+  await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  const large = dure.cache('large', { ttlMs: 600_000 })
+  for (let key = 0; key <= 1_000; key++) await large.set(String(key), 1)
+  await dure.cache('small', { ttlMs: 600_000 }).set('key', 42)
+  expect((await lists.caches.readPage(dure.store)).items).toMatchObject([
+    { name: 'large', entries: 1_000, isLowerBound: true },
+    { name: 'small', entries: 1, sizeBytes: 5, isLowerBound: false },
+  ])
 })
 
 test('a hundred are returned at a time', async () => {

@@ -1,21 +1,43 @@
+import { listBlobStores } from '../../../blocks/blob/inspect.ts'
+import { cacheNames, measureCache } from '../../../blocks/cache/inspect.ts'
+import type { AnyKeyspaceSettings } from '../../../blocks/keyspace/create-keyspace.ts'
 import { createdKeyspaces } from '../../../blocks/keyspace/create-keyspace.ts'
 import { keyspacesWithKeys } from '../../../blocks/keyspace/inspect.ts'
+import { listLinks } from '../../../blocks/link/inspect.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { AUDIT, decodeAuditRecords } from '../../../ports/access/audit.ts'
 import { decodeUser, redactUser, USERS } from '../../../ports/access/user.ts'
+import { blobKeyspace, blobStoreOf } from '../../../ports/key-value/blob-keys.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { readVerdicts } from '../../timeline/verdict-rows.ts'
 import { list, READING } from './list.ts'
 
+const CACHE_ENTRIES_MAX = 1_000
+
+interface ListedKeyspace {
+  readonly name: string
+  /** Marks a keyspace with its own replication or sharding, whose keys are not in the main Raft log. */
+  readonly hasSettings?: true
+  readonly settings?: AnyKeyspaceSettings
+  /** Marks a keyspace in which Dure keeps its own rows: blobs, holds of reservations, or the progress of imports. */
+  readonly isInternal?: true
+}
+
+function listedKeyspace(name: string, settings?: AnyKeyspaceSettings): ListedKeyspace {
+  // The prefix `dure-` is not reserved, so it does not identify an internal keyspace.
+  const isInternal = blobStoreOf(name) !== undefined || name === 'dure-holds' || name === 'dure-imports'
+  return { name, ...(settings && { hasSettings: true, settings }), ...(isInternal && { isInternal }) }
+}
+
 export const storeLists = {
-  /** `hasSettings` marks a keyspace with its own replication or sharding, whose keys are not in the main Raft log. */
-  keyspaces: list<{ readonly name: string; readonly hasSettings?: true }>({
+  keyspaces: list({
     access: 'view',
     async *find(store) {
       // `keyspacesWithKeys` reads only the main store, so it would miss the keyspaces with settings.
       const created = await createdKeyspaces(store, READING)
-      for await (const name of keyspacesWithKeys(store, READING)) if (!created.has(name)) yield { name }
-      for (const name of created.keys()) yield { name, hasSettings: true }
+      for await (const name of keyspacesWithKeys(store, READING))
+        if (!created.has(name)) yield listedKeyspace(name)
+      for (const [name, settings] of created) yield listedKeyspace(name, settings)
     },
   }),
   /** The keyspaces that were created with replication or sharding settings. */
@@ -23,6 +45,36 @@ export const storeLists = {
     access: 'view',
     async *find(store) {
       for (const [name, settings] of await createdKeyspaces(store, READING)) yield { name, settings }
+    },
+  }),
+  blobs: list({
+    access: 'view',
+    async *find(store) {
+      const created = await createdKeyspaces(store, READING)
+      for (const name of await listBlobStores(store, READING)) {
+        const keyspace = blobKeyspace(name)
+        yield { name, keyspace, settings: created.get(keyspace) }
+      }
+    },
+  }),
+  caches: list({
+    access: 'view',
+    seeks: true,
+    async *find(store, { after }) {
+      for await (const name of cacheNames(store, READING, after)) yield { name }
+    },
+    async load(store, { name }) {
+      return { name, ...(await measureCache(store, name, { ...READING, limit: CACHE_ENTRIES_MAX })) }
+    },
+  }),
+  /** The links to other clusters. `state` describes the changes that this cluster sends. */
+  links: list({
+    access: 'view',
+    async *find(store) {
+      for (const { keyspace, own, other, conflicts, paused, state } of await listLinks(store, READING)) {
+        const isPaused = paused !== undefined
+        yield { name: `${keyspace}/${other}`, keyspace, own, other, conflicts, isPaused, state }
+      }
     },
   }),
   verdicts: list({ access: 'view', find: (store) => readVerdicts(store, READING) }),

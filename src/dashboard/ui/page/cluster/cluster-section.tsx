@@ -1,17 +1,20 @@
 import { useEffect, useState } from 'preact/hooks'
 import { messages } from '../language.tsx'
+import { hrefAtSelectedTime } from '../selected-time.ts'
 import { ActionButton, CommandBar } from '../shell/commands.tsx'
+import { NotFound, type SectionProps } from '../shell/parts.tsx'
 import { dashboardState, lostSince, moments } from '../state.ts'
 import { Tour, TourButton } from '../tour/tour.tsx'
-import { ContentsSection } from './contents.tsx'
 import { Headline, LiveMark } from './headline.tsx'
 import { Lanes } from './lanes.tsx'
 import { NodesTable } from './nodes-table.tsx'
 import { Replicas } from './replicas.tsx'
 import { Ring } from './ring.tsx'
+import { UsersPage } from './users.tsx'
 
-/** The page at `#/cluster`: the health of the nodes, their timeline, and the guided tour. */
-export function ClusterSection() {
+/** `#/cluster` has the health of the nodes, their timeline and the guided tour, and `#/cluster/users` the users. */
+export function ClusterSection({ path: [page] }: SectionProps) {
+  if (page !== undefined) return page === 'users' ? <UsersPage /> : <NotFound />
   if (dashboardState.value === undefined) return <p class="quiet">{messages.value.headline.asking}</p>
   return (
     <>
@@ -19,6 +22,7 @@ export function ClusterSection() {
         <p class="cluster">
           <span>{dashboardState.value.cluster_id}</span>
         </p>
+        <a href={hrefAtSelectedTime(['cluster', 'users'])}>{messages.value.users.title}</a>
         <LiveMark />
         <TourButton />
       </div>
@@ -39,7 +43,6 @@ function Cluster() {
       {/* Below the nodes, so that their buttons do not move when it appears. */}
       <Replicas />
       {isWhole && <Lanes />}
-      {isWhole && <ContentsSection />}
     </>
   )
 }

@@ -1,9 +1,9 @@
 import type { VerdictRecord } from '../../../../server/timeline/verdict-rows.ts'
 import { palette } from '../../common/page/palette.ts'
 import { SANS, type Surface } from '../../common/page/surface.ts'
-import type { TimeRange } from '../../common/scale.ts'
+import { niceStep, type TimeRange } from '../../common/scale.ts'
 import { type NodeHistory, type Role, segmentsOf } from '../../view/histories.ts'
-import { clockMarks, type Series, troubledTimes, valueAt } from '../../view/series.ts'
+import { clockMarks, isLowerBoundAt, type Series, troubledTimes, valueAt } from '../../view/series.ts'
 import { timeOfDay } from '../clock.ts'
 import { messages } from '../language.tsx'
 
@@ -36,8 +36,8 @@ const AXIS = 24
 const TOP = 10
 const NODE_HEIGHT = 19
 const BAR_HEIGHT = 11
-const LANE_HEIGHT = 52
-const LANE_GAP = 12
+const LANE_HEIGHT = 42
+const LANE_GAP = 20
 
 /** Draws everything on one time axis: the role of each node, then a lane for each metric. */
 export function drawLanes(
@@ -163,14 +163,18 @@ function drawLane(
   const bottom = top + LANE_HEIGHT
   const first = Math.max(0, series.at.findIndex((ms) => ms >= range.from) - 1)
   const end = series.at.findLastIndex((ms) => ms <= range.to) + 1
-  const most = Math.max(1, ...series.values.slice(first, end)) * 1.1
+  const most = niceStep(Math.max(1, ...series.values.slice(first, end)))
   const now = valueAt(series, at, holdMs)
   context.fillStyle = palette().soft
   context.font = `12px ${SANS}`
   context.fillText(surface.width < 640 ? lane.short : lane.name, 14, top + 12)
   context.fillStyle = palette().ink
   context.font = `600 15px ${SANS}`
-  context.fillText(now === undefined ? '–' : format(now), 14, top + 32)
+  context.fillText(
+    now === undefined ? '–' : `${format(now)}${isLowerBoundAt(series, at) ? '+' : ''}`,
+    14,
+    top + 32,
+  )
   context.fillStyle = palette()['strong-line']
   context.fillRect(surface.left, bottom, surface.right - surface.left, 1)
   context.save()
@@ -180,6 +184,23 @@ function drawLane(
   if (wrong !== undefined) {
     drawArea(surface, context, withoutZeros(wrong), palette().wrong, { ...area, first: 0, holdMs: 1_000 })
   }
+  context.restore()
+  drawScale(surface, top, format(most))
+}
+
+/** Marks the top of a lane with a dotted line and its value. Every lane starts at zero. */
+function drawScale({ context, left, right }: Surface, top: number, label: string): void {
+  context.save()
+  context.strokeStyle = palette()['strong-line']
+  context.lineWidth = 1
+  context.setLineDash([2, 3])
+  context.beginPath()
+  context.moveTo(left, top - 0.5)
+  context.lineTo(right, top - 0.5)
+  context.stroke()
+  context.fillStyle = palette().soft
+  context.font = `10px ${SANS}`
+  context.fillText(label, left + 4, top - 4)
   context.restore()
 }
 

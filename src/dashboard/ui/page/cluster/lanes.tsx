@@ -8,9 +8,10 @@ import type { NodeHistory } from '../../view/histories.ts'
 import type { Messages } from '../../view/messages/en.ts'
 import { blockSeries, secondSeries } from '../../view/series.ts'
 import { timeOfDay } from '../clock.ts'
-import { messages, Text } from '../language.tsx'
-import { useContents } from '../lists/use-contents.ts'
-import { choose, goLive, pointed, range } from '../selected-time.ts'
+import { dataText } from '../data/data-text.ts'
+import { messages, shellText, Text } from '../language.tsx'
+import { useContents } from '../polling/use-contents.ts'
+import { choose, goLive, hrefAtSelectedTime, pointed, range } from '../selected-time.ts'
 import { histories, selectedAt, shownAt } from '../state.ts'
 import { drawCursor, drawLanes, type Lane } from './lanes-chart.ts'
 
@@ -22,7 +23,7 @@ export function redrawLanes(): void {
   styleRevision.value++
 }
 
-/** The timeline. A click selects the time that the headline, the nodes and the traces show. */
+/** The timeline. A click selects the time that the headline and the nodes show. */
 export function Lanes() {
   const box = useRef<HTMLDivElement>(null)
   useEffect(() => {
@@ -75,7 +76,7 @@ export function Lanes() {
             ? names.last(span(lengthMs))
             : names.until(span(lengthMs), timeOfDay(range.value.to))}
         </h2>
-        <p class="hint">{names.hint}</p>
+        {selectedAt.value === undefined ? <p class="hint">{names.hint}</p> : <PastPages />}
       </div>
       <div class="chart" ref={box}>
         <canvas
@@ -88,12 +89,25 @@ export function Lanes() {
           aria-valuetext={selectedAt.value === undefined ? names.now : timeOfDay(selectedAt.value)}
         />
       </div>
-      {quiet.length > 0 && (
-        <p class="hint">
-          {names.quiet(quiet)} {!hasTests && <Text of={names.noTests} />}
-        </p>
-      )}
+      <p class="hint">
+        {names.sampled} {quiet.length > 0 && names.quiet(quiet)} {!hasTests && <Text of={names.noTests} />}
+      </p>
     </section>
+  )
+}
+
+/** Links to the other pages that can show the selected time. */
+function PastPages() {
+  const { tabs } = dataText.value
+  const { sections } = shellText.value
+  return (
+    <p class="hint past-pages">
+      {messages.value.lanes.alsoThen}
+      <a href={hrefAtSelectedTime(['data', 'keys'])}>{tabs.keys}</a>
+      <a href={hrefAtSelectedTime(['data', 'locks'])}>{tabs.locks}</a>
+      <a href={hrefAtSelectedTime(['services'])}>{sections.services}</a>
+      <a href={hrefAtSelectedTime(['traces'])}>{sections.traces}</a>
+    </p>
   )
 }
 

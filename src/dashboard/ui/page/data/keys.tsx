@@ -4,11 +4,12 @@ import type { KeyReplica } from '../../../../server/observer/dashboard-state.ts'
 import { formatCount } from '../../common/scale.ts'
 import { type KeyRow, markChanged } from '../../view/key-rows.ts'
 import { messages, Text } from '../language.tsx'
-import { useContents } from '../lists/use-contents.ts'
 import { putValue, urlOf } from '../polling/server.ts'
 import { useRoute } from '../polling/use-polled.ts'
 import { isReadOnly } from '../shell/console-info.ts'
+import { address, hrefWith, replaceAddress } from '../shell/location.ts'
 import { hasNodes, moments, selectedAt } from '../state.ts'
+import { useKeyspaces } from './keyspaces.tsx'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const
@@ -29,7 +30,7 @@ interface Page {
 export function Keys() {
   const [reached, setReached] = useState(0)
   const [hasMenu, setHasMenu] = useState(true)
-  const { items, error } = useContents('keyspaces', undefined, {
+  const { items, error } = useKeyspaces({
     intervalMs: hasMenu ? MENU_INTERVAL_MS : undefined,
     revision: reached,
   })
@@ -51,11 +52,12 @@ interface KeysOfProps {
 
 function KeysOf({ items, readNames }: KeysOfProps) {
   const keyspaces = items.map(({ name }) => name)
-  const [chosenSpace, setKeyspace] = useState<string | undefined>(undefined)
-  const keyspace = chosenSpace ?? (keyspaces.includes('default') ? 'default' : keyspaces[0]!)
+  const keyspace = address.value.query.keyspace ?? (keyspaces.includes('default') ? 'default' : keyspaces[0]!)
+  // The address may name a keyspace that is internal, empty, or beyond the first page of the list.
+  if (!keyspaces.includes(keyspace)) keyspaces.push(keyspace)
   const [prefix, setPrefix] = useState('')
   const [selected, setSelected] = useState<string | undefined>(undefined)
-  const isInLog = !items.some(({ name, hasSettings }) => name === keyspace && hasSettings)
+  const isInLog = items.some(({ name, hasSettings }) => name === keyspace && !hasSettings)
   const { index, note } = chosenIndex(isInLog)
   const { page, error } = useKeys(keyspace, prefix, { isPast: index !== undefined, isInLog })
   const isLater = (version: number): boolean => index !== undefined && version > index
@@ -71,7 +73,7 @@ function KeysOf({ items, readNames }: KeysOfProps) {
             onFocus={readNames}
             onPointerEnter={readNames}
             onChange={(event) => {
-              setKeyspace(event.currentTarget.value)
+              replaceAddress(hrefWith({ keyspace: event.currentTarget.value }))
               setSelected(undefined)
             }}
           >

@@ -7,6 +7,7 @@ import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
+import { type Total, totalsOf } from '../../view/totals.ts'
 import { localized, messages, shellText } from '../language.tsx'
 import { runHref, runsRequest } from '../sagas/saga-state.tsx'
 import { type Page, useApi } from '../shell/api.ts'
@@ -44,9 +45,9 @@ export function OverviewSection() {
       <Loaded of={{ found: isSettled && isWhole ? true : undefined, error }}>{() => null}</Loaded>
       {isSettled && lists.some(({ found }) => found !== undefined) && (
         <>
-          <Totals
-            {...blocks}
-            has={{ queues: !!queues.found, sagas: !!sagas.found, topics: !!topics.found }}
+          <TotalTiles
+            blocks={blocks}
+            pages={{ queues: queues.found, sagas: sagas.found, topics: topics.found }}
           />
           <Attention blocks={blocks} isCertain={error === undefined && !isPartial} />
           {isPartial && <p class="quiet">{text.value.isPartial}</p>}
@@ -78,43 +79,43 @@ function Health() {
 
 type Counted = 'queues' | 'sagas' | 'topics'
 
-function Totals({
-  queues,
-  sagas,
-  topics,
-  has,
-}: Blocks & { readonly has: Readonly<Record<Counted, boolean>> }) {
-  const { totals } = text.value
-  const groups = topics.flatMap((topic) =>
-    topic.groups.map((group) => ({ ...group, lag: topic.is_external ? 0 : group.lag })),
-  )
-  const tile = <Item extends { readonly is_lower_bound: boolean }>(
-    title: string,
-    section: Counted,
-    items: readonly Item[],
-    count: (item: Item) => number,
-    isBad = false,
-  ) =>
-    has[section] && (
-      <a class="card" href={href([section])}>
+interface TotalTilesProps {
+  readonly blocks: Blocks
+  /** A list that could not be read is undefined. */
+  readonly pages: Readonly<Record<Counted, Page<unknown> | undefined>>
+}
+
+/** The totals, under the names that the timeline gives them. */
+function TotalTiles({ blocks, pages }: TotalTilesProps) {
+  const totals = totalsOf(blocks)
+  const { lanes } = messages.value
+  // A tile counts the lists of its `sections`, and links to the first.
+  const tile = (title: string, total: Total, sections: readonly Counted[], isBad = false) => {
+    if (sections.some((section) => pages[section] === undefined)) return null
+    const hasMore = sections.some((section) => pages[section]?.next != null)
+    return (
+      <a class="card" href={href(sections.slice(0, 1))}>
         {title}
         <b>
-          <Count
-            of={items.reduce((sum, item) => sum + count(item), 0)}
-            isLowerBound={items.some((item) => item.is_lower_bound && count(item) > 0)}
-            isBad={isBad}
-          />
+          <Count of={total.count} isLowerBound={total.isLowerBound || hasMore} isBad={isBad} />
         </b>
       </a>
     )
+  }
+  const hasFailedJobs = blocks.queues.some(({ failed }) => failed > 0)
   return (
     <div class="totals">
-      {tile(totals.failedJobs, 'queues', queues, ({ failed }) => failed, true)}
-      {tile(totals.waitingJobs, 'queues', queues, ({ waiting }) => waiting)}
-      {tile(totals.runningJobs, 'queues', queues, ({ running }) => running)}
-      {tile(totals.stuckRuns, 'sagas', sagas, ({ stuck }) => stuck, true)}
-      {tile(totals.deadEvents, 'topics', groups, ({ dead_letters }) => dead_letters, true)}
-      {tile(totals.lag, 'topics', groups, ({ lag }) => lag)}
+      {tile(lanes.jobs.name, totals.jobs_waiting, ['queues'])}
+      {tile(text.value.runningJobs, totals.jobs_running, ['queues'])}
+      {tile(lanes.events.name, totals.events_behind, ['topics'])}
+      {tile(
+        lanes.deadLetters.name,
+        totals.dead_letters,
+        hasFailedJobs ? ['queues', 'topics'] : ['topics', 'queues'],
+        true,
+      )}
+      {tile(lanes.sagas.name, totals.sagas_open, ['sagas'])}
+      {tile(lanes.stuckSagas.name, totals.sagas_stuck, ['sagas'], true)}
     </div>
   )
 }
@@ -157,16 +158,23 @@ const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: 
         {waitMs !== undefined && <small>{text.value.oldest(span(waitMs))}</small>}
       </span>
     </a>
-    {what === 'stuckRuns' && <LatestRuns saga={name} state="stuck" />}
-    {what === 'failedRuns' && <LatestRuns saga={name} state="failed" />}
+    {what === 'stuckRuns' && <LatestRuns saga={name} state="stuck" count={count} />}
+    {what === 'failedRuns' && <LatestRuns saga={name} state="failed" count={count} />}
   </li>
 )
 
+interface LatestRunsProps {
+  readonly saga: string
+  readonly state: string
+  /** The count that the finding shows. The runs are read later, when there may be more. */
+  readonly count: number
+}
+
 /** The first runs of a finding, with their errors. A viewer may not read them, and sees only the count. */
-function LatestRuns({ saga, state }: { readonly saga: string; readonly state: string }) {
+function LatestRuns({ saga, state, count }: LatestRunsProps) {
   const [path, query] = runsRequest(saga, { state })
   const { found } = useApi<Page<RunSummary>>(path, { ...query, limit: '3' }, INTERVAL_MS)
-  return found?.items.map((run) => (
+  return found?.items.slice(0, count).map((run) => (
     <a key={run.id} class="run" href={runHref(run)}>
       <b>{run.id}</b>{' '}
       <span>

@@ -114,6 +114,9 @@ interface GetOptions {
 /** The user is not authenticated or not authorized. */
 export class Forbidden extends Error {}
 
+/** The server has nothing at this URL. */
+export class Missing extends Error {}
+
 /** Sends a GET request and returns its JSON body. Rejects with the server's error message. */
 export async function get<Body>(
   path: string,
@@ -125,6 +128,7 @@ export async function get<Body>(
     cache,
   })
   if (response.status === 401 || response.status === 403) throw new Forbidden(await errorMessage(response))
+  if (response.status === 404) throw new Missing(await errorMessage(response))
   if (!response.ok) throw new Error(await errorMessage(response))
   onAge?.(1_000 * Number(response.headers.get('age')))
   return response.json()

@@ -6,42 +6,85 @@ import { localized, messages, shellText } from '../language.tsx'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
 import { ErrorReport } from '../shell/error-report.tsx'
-import {
-  Badge,
-  Count,
-  duration,
-  fullTime,
-  LinkTabs,
-  NotFound,
-  PageHead,
-  type SectionProps,
-  Time,
-} from '../shell/parts.tsx'
-import { PagedTable, usePage } from '../shell/table.tsx'
+import { Loaded } from '../shell/loaded.tsx'
+import { Badge, duration, fullTime, NotFound, PageHead, type SectionProps, Time } from '../shell/parts.tsx'
+import { PagedTable } from '../shell/table.tsx'
 import { now } from '../state.ts'
+import { type Schedule, useSchedules } from './use-schedules.ts'
 
 const text = localized(scheduleMessages)
 
-/**
- * The Schedules section: `#/schedules` lists the schedules stored in queues, and `#/schedules/declared` those declared
- * with `dure.schedule`.
- */
-export function SchedulesSection({ path: [kind] }: SectionProps) {
-  if (kind !== undefined && kind !== 'declared') return <NotFound />
-  const { kinds, stored, declared } = text.value
+/** `#/schedules` lists all schedules. `#/schedules/declared` is a released address of the same page. */
+export const SchedulesSection = ({ path: [kind = 'declared'] }: SectionProps) =>
+  kind === 'declared' ? <ScheduleList /> : <NotFound />
+
+function ScheduleList() {
+  const names = text.value
+  const { page, error } = useSchedules()
   return (
     <>
       <PageHead title={shellText.value.sections.schedules} />
-      <LinkTabs
-        label={kinds}
-        tabs={[
-          { text: stored, href: href(['schedules']), isCurrent: kind === undefined },
-          { text: declared, href: href(['schedules', 'declared']), isCurrent: kind !== undefined },
+      {page !== undefined && error !== undefined && (
+        <Loaded of={{ found: undefined, error }}>{() => null}</Loaded>
+      )}
+      <PagedTable
+        of={{ found: page, error: page === undefined ? error : undefined }}
+        keyOf={(each) => JSON.stringify('queue' in each ? [each.queue, each.id] : each.name)}
+        empty={names.none}
+        columns={[
+          {
+            title: names.schedule,
+            kind: 'name',
+            cell: (each) => ('queue' in each ? <span title={each.data_preview}>{each.id}</span> : each.name),
+          },
+          { title: names.target, cell: targetOf },
+          { title: names.when, kind: 'wrap', cell: timingOf },
+          { title: names.next, cell: stateOf },
+          {
+            title: names.recentRuns,
+            kind: 'sentence',
+            cell: (each) => ('queue' in each ? <AddedJobs {...each} /> : <RecentRuns {...each} />),
+          },
+          {
+            title: shellText.value.actions,
+            kind: 'actions',
+            cell: (each) =>
+              'queue' in each ? <Actions {...each} /> : <span class="quiet">{names.inCode}</span>,
+          },
         ]}
       />
-      {kind === undefined ? <Stored /> : <Declared />}
     </>
   )
+}
+
+function targetOf(schedule: Schedule) {
+  if (!('queue' in schedule)) return text.value.function
+  return (
+    <>
+      {text.value.jobIn} <a href={href(['queues', schedule.queue])}>{schedule.queue}</a>
+    </>
+  )
+}
+
+function timingOf(schedule: Schedule) {
+  if (!('queue' in schedule)) {
+    const everyMs = /^every (\d+) ms$/.exec(schedule.when)?.[1]
+    return everyMs === undefined ? <code>{schedule.when}</code> : text.value.every(interval(Number(everyMs)))
+  }
+  const { cron, time_zone, every_ms } = schedule
+  if (every_ms !== undefined) return text.value.every(interval(every_ms))
+  return (
+    <>
+      <code>{cron}</code> <span class="quiet">{time_zone}</span>
+    </>
+  )
+}
+
+function stateOf(schedule: Schedule) {
+  if ('queue' in schedule && schedule.paused) return <Badge tone="warn">{text.value.paused}</Badge>
+  if ('runs' in schedule && schedule.running_on !== undefined)
+    return <Badge tone="busy">{text.value.runsOn(schedule.running_on)}</Badge>
+  return <Next ms={schedule.next_at_ms} />
 }
 
 /**
@@ -75,64 +118,18 @@ function interval(ms: number): string {
   return `${formatCount(ms / unitMs)}${unit}`
 }
 
-function Stored() {
-  const names = text.value
-  return (
-    <PagedTable
-      of={usePage<ScheduleSummary>('/v1/schedules')}
-      keyOf={({ queue, id }) => `${queue}/${id}`}
-      empty={names.noneStored}
-      columns={[
-        {
-          title: names.schedule,
-          kind: 'name',
-          cell: ({ id, data_preview }) => <span title={data_preview}>{id}</span>,
-        },
-        {
-          title: names.queue,
-          cell: ({ queue, last_job_id }) => (
-            <>
-              <a href={href(['queues', queue])}>{queue}</a>
-              {last_job_id !== undefined && (
-                <div class="footnote">
-                  <a href={href(['queues', queue, 'jobs', last_job_id])}>{names.lastJob}</a>
-                </div>
-              )}
-            </>
-          ),
-        },
-        {
-          title: names.when,
-          kind: 'wrap',
-          cell: ({ cron, time_zone, every_ms }) =>
-            every_ms === undefined ? (
-              <>
-                <code>{cron}</code> <span class="quiet">{time_zone}</span>
-              </>
-            ) : (
-              names.every(interval(every_ms))
-            ),
-        },
-        {
-          title: names.next,
-          cell: ({ paused, next_at_ms }) =>
-            paused ? <Badge tone="warn">{names.paused}</Badge> : <Next ms={next_at_ms} />,
-        },
-        {
-          title: names.fired,
-          kind: 'number',
-          cell: ({ fired, skipped }) => (
-            <>
-              <Count of={fired} />
-              {skipped > 0 && <div class="quiet">{names.skipped(formatCount(skipped))}</div>}
-            </>
-          ),
-        },
-        { title: shellText.value.actions, kind: 'actions', cell: (schedule) => <Actions {...schedule} /> },
-      ]}
-    />
-  )
-}
+const AddedJobs = ({ queue, fired, skipped, last_job_id }: ScheduleSummary) => (
+  <>
+    {last_job_id !== undefined && (
+      <a href={href(['queues', queue, 'jobs', last_job_id])}>{text.value.lastJob}</a>
+    )}{' '}
+    <span class="quiet">
+      {last_job_id !== undefined && '· '}
+      {text.value.fired(formatCount(fired))}
+      {skipped > 0 && `, ${text.value.skipped(formatCount(skipped))}`}
+    </span>
+  </>
+)
 
 function Actions({ queue, id, paused }: ScheduleSummary) {
   const action = paused ? 'resume' : 'pause'
@@ -155,47 +152,14 @@ function Actions({ queue, id, paused }: ScheduleSummary) {
   )
 }
 
-function Declared() {
-  const names = text.value
-  const page = usePage<DeclaredSchedule>('/v1/declared-schedules')
+function RecentRuns({ runs }: DeclaredSchedule) {
+  const [last] = runs
+  if (last === undefined) return null
   return (
     <>
-      <PagedTable
-        of={page}
-        keyOf={({ name }) => name}
-        empty={names.noneDeclared}
-        columns={[
-          { title: names.schedule, kind: 'name', cell: ({ name }) => name },
-          { title: names.when, cell: ({ when }) => <code>{when}</code> },
-          {
-            title: names.next,
-            cell: ({ running_on, next_at_ms }) =>
-              running_on === undefined ? (
-                <Next ms={next_at_ms} />
-              ) : (
-                <Badge tone="busy">{names.runsOn(running_on)}</Badge>
-              ),
-          },
-          {
-            title: names.lastRun,
-            kind: 'wrap',
-            cell: ({ runs: [last] }) =>
-              last && (
-                <>
-                  <Time ms={last.began_at_ms} /> <span class="quiet">{duration(last.duration_ms)}</span>
-                </>
-              ),
-          },
-          { title: names.recentRuns, cell: ({ runs }) => runs.length > 0 && <Outcomes runs={runs} /> },
-          {
-            title: names.error,
-            kind: 'text',
-            cell: ({ runs: [last] }) =>
-              last?.error && <ErrorReport message={last.error} details={last.error_details} />,
-          },
-        ]}
-      />
-      {!!page.found?.items.length && <p class="quiet footnote">{names.declaredNote}</p>}
+      <Outcomes runs={runs} /> <Time ms={last.began_at_ms} />{' '}
+      <span class="quiet">· {duration(last.duration_ms)}</span>
+      {last.error !== undefined && <ErrorReport message={last.error} details={last.error_details} />}
     </>
   )
 }

@@ -12,9 +12,9 @@ export interface Column<Item> {
   readonly header?: ComponentChildren
   /**
    * How the column's cells are rendered. `name` is the row header, `text` is application data, `wrap` allows line
-   * breaks, and `select` holds a checkbox.
+   * breaks, `sentence` is prose, and `select` holds a checkbox.
    */
-  readonly kind?: 'name' | 'number' | 'text' | 'wrap' | 'actions' | 'select'
+  readonly kind?: 'name' | 'number' | 'text' | 'wrap' | 'sentence' | 'actions' | 'select'
   readonly cell: (item: Item) => ComponentChildren
 }
 

@@ -1,118 +1,98 @@
 import { useRef } from 'preact/hooks'
+import type { Contents } from '../../../../server/api/console/lists.ts'
 import type { ServiceGraphJson } from '../../../../server/traces/traces-json.ts'
 import { formatCount, formatDuration } from '../../common/scale.ts'
 import { type ArrowShape, arrowsOf, BOX_HEIGHT, BOX_WIDTH, COLUMN, ROW } from '../../view/service-arrows.ts'
 import { type GridPosition, layOutServices } from '../../view/service-layout.ts'
 import { timeOfDay } from '../clock.ts'
 import { age, messages, shellText } from '../language.tsx'
-import { List } from '../lists/list.tsx'
-import { useContents } from '../lists/use-contents.ts'
+import { useContents } from '../polling/use-contents.ts'
 import { useRoute } from '../polling/use-polled.ts'
 import { hasTraces } from '../shell/console-info.ts'
-import { PageHead } from '../shell/parts.tsx'
+import { ContentsTable } from '../shell/contents-table.tsx'
+import { Loaded } from '../shell/loaded.tsx'
+import { Count, PageHead } from '../shell/parts.tsx'
+import { type Column, Table } from '../shell/table.tsx'
 import { selectedAt, shownAt } from '../state.ts'
 import { rangeBefore } from './traces.tsx'
 
 type Call = ServiceGraphJson['calls'][number]
 
-/** The section at `#/services`. */
-export const ServicesSection = () => (
-  <>
-    <PageHead title={shellText.value.sections.services} />
-    <Services />
-  </>
-)
-
-/** The service instances, the open circuit breakers, and the calls between services. */
-export function Services() {
-  const names = messages.value.services
-  const looked = useContents('services')
+/** `#/services`: the service instances, the open circuit breakers, and the calls between services. */
+export function ServicesSection() {
+  const { services: names, contents, store } = messages.value
   return (
     <>
-      {(looked.items === undefined
-        ? looked.error !== undefined
-        : looked.items.length > 0 || !hasTraces.value) && (
-        <List
-          looked={looked}
-          columns={[names.service, names.process, names.address, names.breakers]}
-          empty={messages.value.store.noServices}
-          row={({ name, processes, breakers }) => (
-            <tr key={name}>
-              <th scope="row">{name}</th>
-              <td>
-                {processes.map(({ url, by, since }) => (
-                  <div key={url}>
-                    {by} <span class="quiet">{messages.value.contents.for(age(shownAt.value - since))}</span>
-                  </div>
-                ))}
-              </td>
-              <td>
-                {processes.map(({ url }) => (
-                  <div key={url}>{url}</div>
-                ))}
-              </td>
-              <td class="sentence problem">
-                {breakers.map(({ by, route, url, state }) => (
-                  <div key={`${by} ${route} ${url}`}>
-                    {route === undefined || url === undefined
-                      ? (state === 'open' ? names.guardStopped : names.guardTrying)(by)
-                      : (state === 'open' ? names.stopped : names.trying)(by, route, url)}
-                  </div>
-                ))}
-              </td>
-            </tr>
-          )}
-        />
-      )}
+      <PageHead title={shellText.value.sections.services} />
+      <ContentsTable
+        of={useContents('services')}
+        empty={store.noServices}
+        columns={[
+          { title: names.service, kind: 'name', cell: ({ name }) => name },
+          {
+            title: names.process,
+            cell: ({ processes }) =>
+              processes.map(({ url, by, since }) => (
+                <div key={url}>
+                  {by} <span class="quiet">{contents.for(age(shownAt.value - since))}</span>
+                </div>
+              )),
+          },
+          {
+            title: names.address,
+            cell: ({ processes }) => processes.map(({ url }) => <div key={url}>{url}</div>),
+          },
+          { title: names.breakers, kind: 'sentence', cell: breakersOf },
+        ]}
+      />
       {hasTraces.value && <Calls />}
     </>
   )
 }
 
+function breakersOf({ breakers }: Contents['services']) {
+  const names = messages.value.services
+  return breakers.map(({ by, route, url, state }) => (
+    <div key={`${by} ${route} ${url}`} class="problem">
+      {route === undefined || url === undefined
+        ? (state === 'open' ? names.guardStopped : names.guardTrying)(by)
+        : (state === 'open' ? names.stopped : names.trying)(by, route, url)}
+    </div>
+  ))
+}
+
 /** The calls between services in the minute before the selected time, or in all retained data if none is selected. */
 function Calls() {
   const at = selectedAt.value
-  const { services: names, contents } = messages.value
-  const { found, error } = useRoute<ServiceGraphJson>(
+  const names = messages.value.services
+  const graph = useRoute<ServiceGraphJson>(
     '/v1/dashboard/service-graph',
     at === undefined ? { from: '0' } : rangeBefore(at),
   )
-  if (found === undefined) return <p class="quiet">{error ?? contents.looking}</p>
-  if (found.calls.length === 0) {
-    return <p class="empty">{at === undefined ? names.none : names.noneBefore(timeOfDay(at))}</p>
-  }
+  const columns: Column<Call>[] = [
+    { title: names.from, kind: 'name', cell: ({ from }) => from },
+    { title: names.to, cell: ({ to }) => to },
+    { title: names.calls, kind: 'number', cell: ({ calls }) => <Count of={calls} /> },
+    { title: names.failed, kind: 'number', cell: ({ errors }) => <Count of={errors} isBad /> },
+    { title: names.half, kind: 'number', cell: ({ p50_ms }) => formatDuration(1_000 * p50_ms) },
+    { title: names.most, kind: 'number', cell: ({ p99_ms }) => formatDuration(1_000 * p99_ms) },
+  ]
   return (
     <>
-      {error !== undefined && <p class="problem">{contents.old(error)}</p>}
-      <Graph calls={found.calls} />
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
-      <div class="scroll" tabIndex={0}>
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">{names.from}</th>
-              <th scope="col">{names.to}</th>
-              {[names.calls, names.failed, names.half, names.most].map((title) => (
-                <th key={title} scope="col" class="number">
-                  {title}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {found.calls.map(({ from, to, calls, errors, p50_ms, p99_ms }) => (
-              <tr key={`${from}\0${to}`}>
-                <th scope="row">{from}</th>
-                <td>{to}</td>
-                <td class="number">{formatCount(calls)}</td>
-                <td class={`number ${errors > 0 ? 'problem' : 'quiet'}`}>{formatCount(errors)}</td>
-                <td class="number">{formatDuration(1_000 * p50_ms)}</td>
-                <td class="number">{formatDuration(1_000 * p99_ms)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <h2>{names.graph}</h2>
+      <Loaded of={graph}>
+        {({ calls }) => (
+          <>
+            {calls.length > 0 && <Graph calls={calls} />}
+            <Table
+              items={calls}
+              keyOf={({ from, to }) => `${from}\0${to}`}
+              empty={at === undefined ? names.none : names.noneBefore(timeOfDay(at))}
+              columns={columns}
+            />
+          </>
+        )}
+      </Loaded>
     </>
   )
 }

@@ -5,14 +5,7 @@ const withNoun = (count: string, noun: string): string => `${count} ${noun}${cou
 
 export const overviewMessages = sectionMessages(
   {
-    totals: {
-      failedJobs: 'Failed jobs',
-      waitingJobs: 'Waiting jobs',
-      runningJobs: 'Running jobs',
-      stuckRuns: 'Stuck sagas',
-      lag: 'Consumer lag',
-      deadEvents: 'Dead letters',
-    },
+    runningJobs: 'Running jobs',
     attention: 'Needs attention',
     allWell: 'Nothing has failed or is stuck, and nothing has waited for more than a minute.',
     nothingYet: 'There are no queues, topics or sagas yet. `dure.queue(name).add(data)` adds a first job.',
@@ -20,10 +13,9 @@ export const overviewMessages = sectionMessages(
       'This store has more than one page of queues, topics or sagas. The overview covers the first page of each.',
     more: (count: number) => `${count} more`,
     findings: {
-      failedJobs: (count: string) => withNoun(count, 'failed job'),
+      deadLetters: (count: string) => withNoun(count, 'dead letter'),
       stuckRuns: (count: string) => withNoun(count, 'stuck run'),
       failedRuns: (count: string) => `${withNoun(count, 'failed run')} in the last 24 hours`,
-      deadEvents: (count: string) => withNoun(count, 'dead letter'),
       failedSchedule: (_: string) => 'The last run failed',
       paused: (count: string) => `Paused, with ${withNoun(count, 'waiting job')}`,
       backlog: (count: string) => withNoun(count, 'waiting job'),
@@ -35,24 +27,16 @@ export const overviewMessages = sectionMessages(
     kinds: { queues: 'Queue', sagas: 'Saga', topics: 'Group', schedules: 'Schedule' },
   },
   {
-    totals: {
-      failedJobs: '실패한 작업',
-      waitingJobs: '대기 중인 작업',
-      runningJobs: '실행 중인 작업',
-      stuckRuns: '막힌 사가',
-      lag: '컨슈머 지연',
-      deadEvents: '데드 레터',
-    },
+    runningJobs: '실행 중인 작업',
     attention: '확인이 필요한 것',
     allWell: '실패하거나 막힌 것이 없고, 1분 넘게 기다린 것도 없습니다.',
     nothingYet: '아직 큐, 토픽, 사가가 없습니다. `dure.queue(name).add(data)`로 첫 작업을 넣습니다.',
     isPartial: '큐, 토픽 또는 사가가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
     more: (count) => `${count}개 더 보기`,
     findings: {
-      failedJobs: (count) => `실패한 작업 ${count}개`,
+      deadLetters: (count) => `데드 레터 ${count}개`,
       stuckRuns: (count) => `막힌 실행 ${count}개`,
       failedRuns: (count) => `최근 24시간 동안 실패한 실행 ${count}개`,
-      deadEvents: (count) => `데드 레터 ${count}개`,
       failedSchedule: () => '마지막 실행이 실패했습니다',
       paused: (count) => `멈춤, 대기 중인 작업 ${count}개`,
       backlog: (count) => `대기 중인 작업 ${count}개`,

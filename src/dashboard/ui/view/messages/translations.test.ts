@@ -41,7 +41,6 @@ test('each text is there in Korean', async () => {
   const asInEnglish = [
     'condition.missing',
     'nodes.since',
-    'lanes.p99.name',
     'lanes.p99.short',
     'services.half',
     'services.most',

@@ -2,23 +2,18 @@ import { useRef, useState } from 'preact/hooks'
 import type { Contents, ContentsKind, ContentsPage } from '../../../../server/api/console/lists.ts'
 import { keptKinds, type PastList } from '../../../../server/timeline/timeline-json.ts'
 import { messages } from '../language.tsx'
-import { changes } from '../polling/changes.ts'
-import { get, type OnAge } from '../polling/server.ts'
-import { type PolledOptions, usePolled } from '../polling/use-polled.ts'
 import { selectedAt } from '../state.ts'
+import { changes } from './changes.ts'
+import { get, type OnAge } from './server.ts'
+import { type PolledOptions, usePolled } from './use-polled.ts'
 
-export interface PolledContents<Kind extends ContentsKind> {
-  readonly items: ContentsPage<Kind>['items'] | undefined
+export interface PolledContents<Item> {
+  readonly items: readonly Item[] | undefined
   readonly hasMore: boolean
   readonly error: string | undefined
   readonly more: () => void
   /** The time at which the leader recorded this list, if it is a historical one. Undefined for a live list. */
   readonly readAtMs?: number | undefined
-  /**
-   * True if a past time is selected but this list (dead letters or saga steps) was not recorded for it, so its current
-   * contents are shown instead.
-   */
-  readonly isPresentInstead?: boolean
 }
 
 type ContentsResult<Kind extends ContentsKind> =
@@ -30,41 +25,36 @@ interface Past<Kind extends ContentsKind> {
 }
 
 /**
- * Polls a list of the store's contents, such as locks or queues. It loads 100 items at first, and more on request.
+ * Polls a list of the store's contents, such as locks or keyspaces. It loads 100 items at first, and more on request.
  *
  * If the user selects a past time, the list is shown as of that time where possible: for the audit log, and for the
  * kinds of list that nodes keep a history of.
  */
 export function useContents<Kind extends ContentsKind>(
   kind: Kind,
-  name?: string,
   { intervalMs, revision = 0 }: Omit<PolledOptions, 'isInLog'> = {},
-): PolledContents<Kind> {
+): PolledContents<Contents[Kind]> {
   const [count, setCount] = useState(1)
   const seen = useRef(changes.value)
   const at = keptKinds.some((kept) => kept === kind) ? selectedAt.value : undefined
   const to = kind === 'audit' ? selectedAt.value?.toString() : undefined
-  const query = JSON.stringify([kind, name, count, at, to])
+  const query = JSON.stringify([kind, count, at, to])
   const load = async (onAge: OnAge): Promise<ContentsResult<Kind>> => {
-    if (at !== undefined) {
-      const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
-      if (past.list !== null || name === undefined) return past
-    }
+    if (at !== undefined) return get<Past<Kind>>('/v1/dashboard/list', { kind, at: String(at) })
     // After the user makes a change, bypass the server's cache, which may still hold the old list.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
-    return { pages: await readPages({ kind, name, to, count, isFresh, onAge }) }
+    return { pages: await readPages({ kind, to, count, isFresh, onAge }) }
   }
-  const {
-    found,
-    error,
-    question: answered,
-  } = usePolled(query, load, { intervalMs, revision: changes.value + revision, isInLog: true })
+  const { found, error } = usePolled(query, load, {
+    intervalMs,
+    revision: changes.value + revision,
+    isInLog: true,
+  })
   const more = (): void => setCount(count + 1)
-  const isPresentInstead = at !== undefined && answered === query && found !== undefined && 'pages' in found
   // When a past time is selected, show only a historical list. Until that response arrives, `found` still holds the
   // live list, which must not be presented as past data.
-  if (at !== undefined && !isPresentInstead) {
+  if (at !== undefined) {
     const list = found && 'list' in found ? found.list : undefined
     const problem = list === null ? messages.value.contents.notKept : error
     return {
@@ -81,13 +71,11 @@ export function useContents<Kind extends ContentsKind>(
     hasMore: pages?.at(-1)?.hasMore ?? false,
     error,
     more,
-    isPresentInstead,
   }
 }
 
 interface ContentsQuery<Kind> {
   readonly kind: Kind
-  readonly name: string | undefined
   readonly to: string | undefined
   /** The number of pages to load. */
   readonly count: number
@@ -97,7 +85,6 @@ interface ContentsQuery<Kind> {
 
 async function readPages<Kind extends ContentsKind>({
   kind,
-  name,
   to,
   count,
   isFresh,
@@ -108,7 +95,7 @@ async function readPages<Kind extends ContentsKind>({
     const after = pages.at(-1)?.items.at(-1)?.name
     const page = await get<ContentsPage<Kind>>(
       '/v1/contents',
-      { kind, name, after, to },
+      { kind, after, to },
       { cache: isFresh ? 'reload' : 'default', onAge },
     )
     pages.push(page)

@@ -3,17 +3,14 @@ import { type NestedSpan, orderSpans } from '../../../../server/traces/span-orde
 import type { TraceJson } from '../../../../server/traces/traces-json.ts'
 import { formatDuration } from '../../common/scale.ts'
 import { messages } from '../language.tsx'
-import { useRoute } from '../polling/use-polled.ts'
 
 const SHOWN_AT_FIRST = 100
 const DEPTH_MAX = 12
 
 /** A waterfall chart of one trace, with each span below its parent. */
-export function Waterfall({ id }: { readonly id: string }) {
+export function Waterfall({ trace }: { readonly trace: TraceJson }) {
   const [isWhole, setWhole] = useState(false)
-  const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${encodeURIComponent(id)}`, {})
-  if (found === undefined) return <p class="quiet">{error ?? messages.value.contents.looking}</p>
-  const { parts, found_in } = found
+  const { trace_id: id, parts, found_in } = trace
   const from = Math.min(...parts.map(({ started_ms }) => started_ms))
   const lengthMs = Math.max(...parts.map(({ started_ms, took_ms }) => started_ms + took_ms)) - from
   const placed = orderSpans(parts)

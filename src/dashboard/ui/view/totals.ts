@@ -1,0 +1,38 @@
+import type { BlockTotal } from '../../../server/timeline/timeline-json.ts'
+import type { Blocks } from './findings.ts'
+
+export interface Total {
+  readonly count: number
+  readonly isLowerBound: boolean
+}
+
+type SharedWithTimeline = Extract<
+  BlockTotal,
+  'dead_letters' | 'jobs_waiting' | 'events_behind' | 'sagas_open' | 'sagas_stuck'
+>
+export type Totals = Readonly<Record<SharedWithTimeline | 'jobs_running', Total>>
+
+/** The totals of the overview. Each counts the same things as the timeline's statistic of the same name. */
+export function totalsOf({ queues, sagas, topics }: Omit<Blocks, 'schedules'>): Totals {
+  const groups = topics.flatMap((topic) => topic.groups)
+  // The store does not know the lag of a topic in Kafka.
+  const storedGroups = topics.flatMap((topic) => (topic.is_external ? [] : topic.groups))
+  return {
+    dead_letters: sum([...queues, ...groups], (owner) =>
+      'failed' in owner ? owner.failed : owner.dead_letters,
+    ),
+    jobs_waiting: sum(queues, ({ waiting }) => waiting),
+    jobs_running: sum(queues, ({ running }) => running),
+    events_behind: sum(storedGroups, ({ lag }) => lag),
+    sagas_open: sum(sagas, ({ due, running, waiting, stuck }) => due + running + waiting + stuck),
+    sagas_stuck: sum(sagas, ({ stuck }) => stuck),
+  }
+}
+
+const sum = <Item extends { readonly is_lower_bound: boolean }>(
+  items: readonly Item[],
+  countOf: (item: Item) => number,
+): Total => ({
+  count: items.reduce((total, item) => total + countOf(item), 0),
+  isLowerBound: items.some((item) => item.is_lower_bound && countOf(item) > 0),
+})
