@@ -1,6 +1,6 @@
-import { type Dure, DureError, type Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import { type Dure, DureError, type Keyspace } from 'dure'
 
-const TRIES = 5
+const ATTEMPTS = 5
 const CALL = { timeoutMs: 2_000 }
 
 interface Movement {
@@ -9,7 +9,7 @@ interface Movement {
   readonly count: number
 }
 
-/** Keeps selling on every side of a network partition, so it may oversell. `audit` detects that. */
+/** Keeps selling on every side of a network partition, so it may oversell. `auditStock` detects that. */
 export class EventualStock {
   /** The source of truth. Each movement has its own key, so no write overwrites another. */
   readonly movements: Keyspace<Movement>
@@ -51,11 +51,11 @@ export class EventualStock {
 
 /** Use only for idempotent calls. */
 async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
-  for (let tries = 1; ; tries++) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return await call()
     } catch (error) {
-      if (tries === TRIES || !(error instanceof DureError && error.retryable)) throw error
+      if (attempt === ATTEMPTS || !(error instanceof DureError && error.retryable)) throw error
     }
   }
 }

@@ -12,7 +12,7 @@ export interface Correction {
  * Compares each node's stock counts with the movements, corrects them, and reports the changes. A sale during the
  * audit can make a count wrong again; the next audit corrects it.
  */
-export async function audit(nodes: readonly EventualStock[]): Promise<Correction[]> {
+export async function auditStock(nodes: readonly EventualStock[]): Promise<Correction[]> {
   const counted = new Set<string>()
   const sums = new Map<string, number>()
   for (const node of nodes) {

@@ -1,0 +1,44 @@
+import { testCluster } from 'dure/testing'
+import { expect, test } from 'vitest'
+import { type ProductSearch, Products } from '../../../examples/shop/catalogue/products.ts'
+import { productEvents } from '../../../examples/shop/common/contract.ts'
+import { Customers } from '../../../examples/shop/user/customers.ts'
+
+test('each change of a product has its event, and a search shows the cheapest first', async ({
+  onTestFailed,
+}) => {
+  await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
+  const dure = await cluster.open()
+  const products = await Products.open(dure)
+  for (const [i, sku] of ['books/1', 'toys/2', 'music/3', 'toys/2'].entries())
+    await products.save(sku, { name: { en: 'Phone', ko: '전화기' }, price: 9 - i, shelfSize: 1 })
+  await products.remove('music/3')
+  await cluster.sleep(1_000)
+
+  const skus = async (search: ProductSearch) => (await products.search(search)).entries.map(({ key }) => key)
+  for (const q of ['phone', '전화', '전화 PHONE']) expect(await skus({ q })).toEqual(['toys/2', 'books/1'])
+  expect(await skus({ q: 'phone case' })).toEqual([])
+  expect(await skus({ category: 'books' })).toEqual(['books/1'])
+  expect(await Array.fromAsync(productEvents(dure).read({ follow: false }), ({ data }) => data)).toEqual([
+    { type: 'saved', sku: 'books/1', price: 9 },
+    { type: 'saved', sku: 'toys/2', price: 8 },
+    { type: 'saved', sku: 'music/3', price: 7 },
+    { type: 'saved', sku: 'toys/2', price: 6 },
+    { type: 'removed', sku: 'music/3' },
+  ])
+})
+
+test('only one of several concurrent sign-ups gets an address, and a search finds that one', async ({
+  onTestFailed,
+}) => {
+  await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
+  const customers = await Customers.open(await cluster.open())
+  const ids = ['a', 'b', 'c']
+  const results = await Promise.allSettled(
+    ids.map((name) => customers.save(name, { name, email: 'x@example.com' })),
+  )
+  const outcomes = results.map((result) => (result.status === 'fulfilled' ? 'saved' : result.reason.code))
+  expect(outcomes.toSorted()).toEqual(['conflict', 'conflict', 'saved'])
+  const name = ids[outcomes.indexOf('saved')]
+  expect(await customers.list()).toMatchObject({ entries: [{ value: { name } }], missing: [] })
+})
