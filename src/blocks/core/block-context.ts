@@ -72,6 +72,9 @@ export const pollTimers = (
     ? runtime
     : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs, isBackground) }
 
+/** The timers for a delay that the caller awaits. A virtual clock then knows that its handler awaits no real I/O. */
+export const awaitedTimers = (runtime: BlockRuntime): Timers => pollTimers(runtime, 0)
+
 /** The timers for periodic cleanup, which must not keep the process alive. A virtual clock may delay them until `dueInMs`. */
 export const housekeepingTimers = (runtime: BlockRuntime, dueInMs: number): Timers =>
   runtime.statisticsTimer === undefined

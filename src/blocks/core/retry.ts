@@ -14,7 +14,7 @@ interface RetryOptions {
 
 /** The retry loop of the blocks: calls `operation` until it succeeds, or until `onFailure` throws. */
 export async function retry<Result>(
-  runtime: BlockRuntime,
+  runtime: Pick<BlockRuntime, 'timer'>,
   operation: (attempt: number) => Result | Promise<Result>,
   { onFailure, onSuccess, signal }: RetryOptions,
 ): Promise<Result> {

@@ -8,7 +8,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep } from '../core/block-context.ts'
+import { awaitedTimers, type BlockContext, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -351,7 +351,7 @@ export class Reservations {
         onUnreached: () => unreachedCount++,
       })
     }
-    await retry(runtime, request, {
+    await retry(awaitedTimers(runtime), request, {
       onFailure: (error, attempt) => {
         const delayMs = backoffMs(REQUEST_BACKOFF, attempt - 1)
         const atMs = this.#nowMs() + delayMs

@@ -8,7 +8,7 @@ import {
   suppressInstrumentation,
 } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
+import { awaitedTimers, type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { headers } from './headers.ts'
@@ -126,7 +126,7 @@ export class ServiceClient {
     // If the last instance is deregistered between attempts, the previous error is more useful than "no instance".
     let lastError: unknown
     const backOff = (delayMs: number): Promise<void> =>
-      sleep(runtime, delayMs, request.init.signal ?? undefined).catch((error: unknown) => {
+      sleep(awaitedTimers(runtime), delayMs, request.init.signal ?? undefined).catch((error: unknown) => {
         throw isUnknown ? withUnknownOutcome(error) : error
       })
     for (let attempt = 1, resends = 0; ; resends++) {
