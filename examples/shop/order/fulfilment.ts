@@ -1,5 +1,4 @@
-import { randomUUID } from 'node:crypto'
-import { type BreakerState, type Dure, DureError, guard } from 'dure'
+import { type BreakerState, type Dure, DureError, guard, type Step } from 'dure'
 import { jsonClient, type Method } from '../common/json-client.ts'
 import { Refusal } from '../common/refusal.ts'
 import { KEEP_MS } from '../common/settings.ts'
@@ -30,7 +29,7 @@ export class Fulfilment {
   }
 
   /** Try-confirm-cancel: each line is held, and then all are confirmed, or all are released. */
-  async reserveStock({ id, customer, lines }: Order): Promise<void> {
+  async reserveStock({ id, customer, lines }: Order, { token, attempt }: Step): Promise<void> {
     const instances = await this.#dure.service('catalogue').instances()
     // A crashed instance stays listed for a few seconds, so the newest is the most likely to be alive.
     const [instance] = instances.toSorted((a, b) => b.since - a.since)
@@ -39,7 +38,7 @@ export class Fulfilment {
 
     // An outage cancels a reservation permanently, so each attempt needs a new id.
     await this.#dure.reserve(
-      `${id}-${randomUUID().slice(0, 8)}`,
+      `${id}-${token}-${attempt}`,
       async (parts) => {
         for (const line of lines) {
           try {

@@ -24,11 +24,11 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
         })
 
       await step('reserve stock', {
-        async run() {
+        async run(claim) {
           // An operator can restart the saga of an order that has ended.
           if ((await orders.get(order.id))?.state !== 'open')
             throw new Refusal('conflict', `the order ${order.id} has ended: place a new one`)
-          await fulfilment.reserveStock(order)
+          await fulfilment.reserveStock(order, claim)
         },
         async undo(claim) {
           await fulfilment.returnStock(order)

@@ -4,10 +4,11 @@ import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
 import { KEEP_MS, UNTIL_DONE } from '../common/settings.ts'
 import type { Customers } from './customers.ts'
-import { sendMail } from './mail-provider.ts'
+import { MailProvider } from './mail-provider.ts'
 
 /** The workers that tell customers how their orders have ended. A mail is sent at least once. */
 export function mailWorkers(dure: Dure, customers: Customers): Service['workers'] {
+  const provider = new MailProvider()
   const mails: Queue<OrderEvent, string> = dure.queue('shop-mails', { keepMs: KEEP_MS })
 
   const enqueue = () =>
@@ -26,7 +27,7 @@ export function mailWorkers(dure: Dure, customers: Customers): Service['workers'
       async ({ data }) => {
         const customer = await customers.get(data.customer)
         if (customer === undefined) return 'not sent, because the account is closed'
-        await sendMail({ to: customer.email, subject: `Your order ${data.order} was ${data.type}` })
+        await provider.send({ to: customer.email, subject: `Your order ${data.order} was ${data.type}` })
         return 'sent'
       },
       {
