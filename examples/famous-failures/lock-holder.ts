@@ -1,7 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { absent, DureError } from 'dure'
-import { etcd } from 'dure/engines/etcd'
 import { askEtcd } from './gateway.ts'
 
 /** A process that acquires a lock and works until it learns that it has lost the lock. See `etcd-lock.ts`. */
@@ -71,6 +69,9 @@ async function holdByLock(): Promise<Hold> {
 
 /** A Dure lease. Its signal reports that the lease may have expired, even immediately after a pause. */
 async function holdByLease(): Promise<Hold> {
+  // Loaded here, so that a holder of etcd's own lock runs no code of Dure, and starts quickly.
+  const { absent, DureError } = await import('dure')
+  const { etcd } = await import('dure/engines/etcd')
   const store = await etcd({ endpoints: [endpoint] }).open()
   for (;;) {
     const lease = await store.lease({ ttlMs: ttlSeconds * 1_000 })
