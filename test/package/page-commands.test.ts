@@ -35,6 +35,9 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
     let output = ''
     for (const line of lines) {
       if (line.startsWith('npx dure watch')) await expectToWatch(line, terminal)
+      // It fails while the shop's new partitions are electing their leaders.
+      else if (line === 'npx dure status')
+        await expect.poll(() => terminal.run(line), POLL).toContain('leader')
       else output += `${await terminal.run(line)}\n`
     }
     expect(output).toContain(toldOutput(page))
