@@ -249,6 +249,7 @@ async function isAlreadyCreated(
   { copy, value }: { readonly copy: AnyKeyspaceSettings['copy']; readonly value: Uint8Array },
   options: CallOptions,
 ): Promise<boolean> {
+  if (store.getMany === undefined) return false
   const assignmentKeys = { quorum: [], consensus: [partitionsKey(name)], primary: [placementKey(name)] }[copy]
   const keys = [settingsKey(name), removalKey(name), ...assignmentKeys]
   const [settings, removal, assignment] = await store.getMany(keys, { ...options, consistency: 'eventual' })
