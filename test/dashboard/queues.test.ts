@@ -81,10 +81,10 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     await rows().toEqual(['later', AWKWARD_ID])
     await link('Failed 1').press('Enter')
     await rows().toEqual([AWKWARD_ID])
-    const failures = page.getByRole('slider', { name: 'Failures' })
+    const failures = page.getByRole('slider', { name: 'Failed attempts' })
     expect(await failures.getAttribute('aria-valuetext')).toBe('Last hour: 1 (100% of attempts)')
     await failures.press('Home')
-    await page.locator('[aria-label=Failures][aria-valuetext$="0 no attempts"]').waitFor()
+    await page.locator('[aria-label="Failed attempts"][aria-valuetext$="0 no attempts"]').waitFor()
     await expectAccessibleText()
 
     await link(AWKWARD_ID).press('Enter')

@@ -105,7 +105,7 @@ export function troubledTimes(histories: readonly NodeHistory[], fromMs: number,
   return spans
 }
 
-const windowsMs = [30, 60, 120, 300, 900].map((seconds) => seconds * 1_000)
+const windowsMs = [30, 60, 120, 180, 300, 600, 900].map((seconds) => seconds * 1_000)
 
 /**
  * Chooses the length of the time axis: the shortest of `windowsMs` that covers all known data. Using fixed steps keeps

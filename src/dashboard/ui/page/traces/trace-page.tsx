@@ -1,6 +1,6 @@
 import { useRef } from 'preact/hooks'
 import type { TraceJson } from '../../../../server/traces/traces-json.ts'
-import { formatCount, formatDuration } from '../../common/scale.ts'
+import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { messages, shellText } from '../language.tsx'
 import { get, Missing } from '../polling/server.ts'
@@ -59,7 +59,6 @@ function Trace({ trace }: { readonly trace: TraceJson }) {
         of={[
           [services.service, trace.service],
           [names.began, <Time ms={trace.started_ms} />],
-          [names.took, formatDuration(1_000 * trace.took_ms)],
           [names.spans, formatCount(trace.spans)],
           [names.id, trace.trace_id],
         ]}

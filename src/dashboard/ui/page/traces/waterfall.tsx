@@ -69,7 +69,11 @@ function SpanRow({ part, depth, isNewService, isFound, left, width }: SpanRowPro
   const details = Object.values(part.details).join(' ')
   return (
     <tr class={`${part.error === null ? '' : 'failed'} ${isFound ? 'found' : ''}`}>
-      <th scope="row" style={{ paddingLeft: `${14 * Math.min(depth, DEPTH_MAX)}px` }}>
+      <th
+        scope="row"
+        title={`${part.name} ${part.error ?? details}`}
+        style={{ '--depth': Math.min(depth, DEPTH_MAX) }}
+      >
         {isNewService && <b>{part.service} </b>}
         {part.name}
         {part.error !== null ? (

@@ -292,7 +292,7 @@ export const en = {
     noneBefore: (time: string) => `No trace started in the minute before ${time}.`,
     missing: 'Waiting for this trace',
     missingWhy:
-      'No node has it now. Spans take a few seconds to arrive, and this page shows them when they do.',
+      'No responding node has it. Spans take a few seconds to arrive, and this page shows them when they do.',
     missingForever:
       'If nothing appears, the request was not sampled, its process ended before it sent the spans, or the trace is gone: nodes keep only recent traces, in memory.',
     spans: 'Spans',
