@@ -270,6 +270,14 @@ test('a rejected sign-up loses its key and its workspace, and the address can si
   expect(await call('POST /signup', BOB)).toBe(201)
 })
 
+test('an address that was not verified within a week can sign up again', async () => {
+  await using saas = await start()
+  await saas.call('POST /signup', BOB)
+  expect(await saas.call('POST /signup', BOB)).toBe(409)
+  await saas.dure.advance(8 * DAY)
+  expect(await saas.call('POST /signup', BOB)).toBe(201)
+})
+
 test('a sign-up outlasts an outage of the providers, and its first answer decides', async () => {
   await using saas = await start()
   const { dure, world, call } = saas

@@ -9,7 +9,6 @@ import { removeTenant } from './remove-tenant.ts'
 
 const WEEK_MS = 7 * 24 * 3_600_000
 
-class Rejected extends Error {}
 const isExpired = (error: unknown): boolean => error instanceof DureError && error.code === 'not-acquired'
 
 export const onboarding = dure.saga(
@@ -24,7 +23,13 @@ export const onboarding = dure.saga(
 
     // The saga is suspended here, and occupies no worker. After a week this throws, which removes the tenant.
     const isVerified = await steps.receive<boolean>('verified', { waitMs: WEEK_MS })
-    if (!isVerified) throw new Rejected('the owner of the address did not sign up')
+    if (!isVerified) {
+      // A rejection is an expected outcome, so it compensates in a step. Throwing would log an error.
+      await steps.step('remove tenant', ({ signal }) => removeTenant(tenantId, signal), {
+        attempts: PROVIDER_ATTEMPTS,
+      })
+      return
+    }
 
     await steps.step('activate', ({ key }) =>
       db.transaction(async (tx) => {
@@ -35,5 +40,5 @@ export const onboarding = dure.saga(
     )
   },
   // An outage or a bug must not remove a customer, so any other failure waits for `dure saga retry`.
-  { onError: (error) => (error instanceof Rejected || isExpired(error) ? 'undo' : 'stuck') },
+  { onError: (error) => (isExpired(error) ? 'undo' : 'stuck') },
 )
