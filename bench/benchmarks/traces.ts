@@ -1,6 +1,10 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ServiceProcess } from '../../examples/shop/processes.ts'
+import { type JsonClient, jsonClient } from '../../examples/shop/common/json-client.ts'
+import { Refusal } from '../../examples/shop/common/refusal.ts'
+import { type ServiceName, serviceNames } from '../../examples/shop/common/service.ts'
+import { ServiceProcess } from '../../examples/shop/demo/service-process.ts'
+import type { Order } from '../../examples/shop/order/orders.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { figuresTable } from '../report/figures-table.ts'
 import { formatNumber } from '../report/table.ts'
@@ -10,23 +14,23 @@ const ROUNDS = { full: 41, normal: 21, quick: 5 } as const
 const CUSTOMERS = 50
 const ORDERS = 100
 const IN_FLIGHT = 32
+const POLL_MS = 20
+/** More items and coins than a run needs. */
+const PLENTY = 1_000_000
 
-/** Compares the rate of completed (paid or declined) orders in two shops with tracing and one without. */
+/** Compares the rate of shipped orders in two shops with tracing and one without. */
 export async function traces(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const shops = new Map<string, Shop>()
   for (const name of ['without', 'sendTraces', 'SDK']) {
     const directory = join(settings.directory, name)
     const cluster = cleanup.use(await ProcessCluster.start({ nodeCount: 1, clusterId: 'shop', directory }))
-    const options = name === 'without' ? [] : ['--traces', `http://${cluster.httpAddresses[0]}/v1/traces`]
-    if (name === 'SDK') options.push('--sdk')
-    const start = async (service: string): Promise<ServiceProcess> => {
-      const started = cleanup.use(new ServiceProcess(service, cluster.addresses, undefined, options))
-      await started.start()
-      return started
-    }
-    const [user, order, payment] = await Promise.all(['user', 'order', 'payment'].map(start))
-    const shop = new Shop(user!, order!, payment!)
+    const args = cluster.addresses.map((address) => `--connect=${address}`)
+    if (name !== 'without') args.push(`--traces=http://${cluster.httpAddresses[0]}/v1/traces`)
+    if (name === 'SDK') args.push('--sdk')
+    const services = serviceNames.map((service) => cleanup.use(new ServiceProcess(service, { args })))
+    await Promise.all(services.map((service) => service.start()))
+    const shop = new Shop(services)
     await shop.open()
     // Warms up the JIT compiler.
     for (let round = 0; round < 5; round++) await shop.sell()
@@ -55,31 +59,30 @@ export async function traces(settings: Settings): Promise<Report> {
 }
 
 class Shop {
-  readonly #user: ServiceProcess
-  readonly #order: ServiceProcess
-  readonly #payment: ServiceProcess
+  readonly #services: readonly ServiceProcess[]
   #placed = 0
 
-  constructor(user: ServiceProcess, order: ServiceProcess, payment: ServiceProcess) {
-    this.#user = user
-    this.#order = order
-    this.#payment = payment
+  constructor(services: readonly ServiceProcess[]) {
+    this.#services = services
   }
 
-  /** Resolves once every customer has a wallet. */
+  /** Each customer gets a product of their own, so that concurrent orders do not contend for one stock level. */
   async open(): Promise<void> {
-    for (let customer = 0; customer < CUSTOMERS; customer++) {
-      await this.#user.ask('PUT', `/customers/c-${customer}`)
-      await until(() =>
-        this.#payment.ask('GET', `/wallets/c-${customer}`).then(
-          () => true,
-          () => false,
-        ),
+    const product = { name: { en: 'Tea', ko: '차' }, price: 1, shelfSize: PLENTY }
+    for (let number = 0; number < CUSTOMERS; number++) {
+      const customer = `c-${number}`
+      await this.#client('catalogue')('PUT', `/products/tea/${customer}`, product)
+      await this.#client('user')('PUT', `/customers/${customer}`, {
+        name: customer,
+        email: `${customer}@example.com`,
+      })
+      await untilFound(() =>
+        this.#client('payment')('PUT', `/wallets/${customer}/deposits/first`, { coins: PLENTY }),
       )
     }
   }
 
-  /** Returns the number of orders completed per second. */
+  /** Returns the number of orders shipped per second. */
   async sell(): Promise<number> {
     const beganMs = performance.now()
     const first = this.#placed
@@ -87,21 +90,39 @@ class Shop {
     const place = async (): Promise<void> => {
       while (this.#placed < last) {
         const number = this.#placed++
-        const order = { customer: `c-${number % CUSTOMERS}`, item: 'tea', price: 1 }
-        await this.#order.ask('PUT', `/orders/o-${number}`, order)
+        const customer = `c-${number % CUSTOMERS}`
+        const order = { customer, lines: [{ sku: `tea/${customer}`, count: 1 }], city: 'KR/Seoul' }
+        await untilFound(() => this.#client('order')('PUT', `/orders/o-${number}`, order))
       }
     }
     await Promise.all(Array.from({ length: IN_FLIGHT }, place))
-    for (let number = last - 1; number >= first; number--) {
-      await until(async () => {
-        const { state } = await this.#order.ask<{ readonly state: string }>('GET', `/orders/o-${number}`)
-        return state !== 'placed'
-      })
-    }
+    for (let number = last - 1; number >= first; number--) await this.#untilShipped(`o-${number}`)
     return (ORDERS * 1_000) / (performance.now() - beganMs)
+  }
+
+  async #untilShipped(id: string): Promise<void> {
+    for (;;) {
+      const { state, reason } = await this.#client('order')<Order>('GET', `/orders/${id}`)
+      if (state === 'shipped') return
+      if (state === 'cancelled') throw new Error(`the order ${id} should ship, and was cancelled: ${reason}`)
+      await sleep(POLL_MS)
+    }
+  }
+
+  #client(name: ServiceName): JsonClient {
+    const { url } = this.#services.find((service) => service.name === name)!
+    return jsonClient((path, init) => fetch(url + path, init))
   }
 }
 
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await sleep(5)
+/** A new wallet or price is not found until its event has been handled. */
+async function untilFound(request: () => Promise<unknown>): Promise<unknown> {
+  for (;;) {
+    try {
+      return await request()
+    } catch (error) {
+      if (!(error instanceof Refusal && error.code === 'not-found')) throw error
+      await sleep(POLL_MS)
+    }
+  }
 }

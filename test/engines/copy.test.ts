@@ -3,9 +3,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type KnownOrder, orderService } from '../../examples/shop/order-service.ts'
-import { paymentService, WELCOME_GIFT } from '../../examples/shop/payment-service.ts'
-import { topicsOf } from '../../examples/shop/topics.ts'
 import { readActivity } from '../../src/blocks/queue/inspect.ts'
 import { TestCluster } from '../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -18,6 +15,7 @@ import { postgres } from '../../src/entries/postgres.ts'
 import { internal } from '../../src/foundation/internal.ts'
 import { expectContent, first } from '../blocks/blob-suite.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
+import { OrdersAndPayments, WELCOME_GIFT } from './orders-and-payments.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const SOON = { timeout: 30_000, interval: 50 }
@@ -125,33 +123,32 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     return (await client.query(text).finally(() => client.end())).rows
   }
 
-  test('the shop moves from a directory to PostgreSQL to a cluster with work in flight, and every order is paid once', async () => {
+  test('a shop moves from a directory to PostgreSQL to a cluster with work in flight, and every order is paid once', async () => {
     const directory = join(root, 'shop')
     const cluster = await TestCluster.create()
     onTestFinished(() => cluster.dispose())
     let placed = 0
     let token = 0
-    const balance = async (dure: Dure) =>
-      (await dure.keyspace<{ balance: number }>('wallets').get('ann')).value?.balance
-    const states = async (dure: Dure) =>
-      (await all(dure.keyspace<KnownOrder>('orders').list())).map(({ value }) => value.state)
+    const balance = (dure: Dure) => new OrdersAndPayments(dure).balance()
 
-    /** Stops the payment service first, so that the later orders are in flight when the store is copied. */
+    /** Stops the payments first, so that the later orders are in flight when the store is copied. */
     async function trade(dure: Dure, isLast = false): Promise<void> {
       token = await tokenOf(dure, token)
-      const [orders, payments] = [await orderService(dure), await paymentService(dure)]
-      if (placed === 0) await topicsOf(dure).signUps.publish({ customer: 'ann' })
+      const shop = new OrdersAndPayments(dure)
+      if (placed === 0) await shop.signUp()
+      await shop.openWallets()
       await expect.poll(() => balance(dure), SOON).toBeDefined()
+      await shop.recordPayments()
+      const paying = await shop.payOrders()
       const place = async (): Promise<void> => {
-        const body = JSON.stringify({ customer: 'ann', item: 'tea', price: 1 })
-        for (let i = 0; i < 10; i++) await orders.app.request(`/orders/${placed++}`, { method: 'PUT', body })
+        for (let i = 0; i < 10; i++) await shop.place(`${placed++}`)
       }
       await place()
-      if (isLast) return expect.poll(() => states(dure), SOON).toEqual(Array(placed).fill('paid'))
+      if (isLast) return expect.poll(() => shop.states(), SOON).toEqual(Array(placed).fill('paid'))
       await expect.poll(() => balance(dure), SOON).toBeLessThan(WELCOME_GIFT - placed + 10)
-      for (const subscription of payments.subscriptions) await subscription[Symbol.asyncDispose]()
+      await paying[Symbol.asyncDispose]()
       await place()
-      expect(await states(dure)).toContain('placed')
+      expect(await shop.states()).toContain('placed')
     }
 
     await using({ directory }, trade)

@@ -1,5 +1,11 @@
 import { expect, test } from 'vitest'
-import { ServiceProcess } from '../../examples/shop/processes.ts'
+import { productEvents } from '../../examples/shop/common/contract.ts'
+import { jsonClient } from '../../examples/shop/common/json-client.ts'
+import { serviceNames } from '../../examples/shop/common/service.ts'
+import { sampleProducts } from '../../examples/shop/demo/sample-data.ts'
+import { ServiceProcess } from '../../examples/shop/demo/service-process.ts'
+import { Orders } from '../../examples/shop/order/orders.ts'
+import { Wallets } from '../../examples/shop/payment/wallets.ts'
 import { open, sendTraces } from '../../src/entries/index.ts'
 import { testCluster } from '../../src/entries/testing.ts'
 import { createLog } from '../../src/server/log/log.ts'
@@ -26,21 +32,27 @@ test.runIf(zipkin)('Zipkin draws the same graph of the shop: calls, events and f
   cleanup.use(sendTraces({ service: 'customers', url: node }))
   const { addresses } = cleanup.use(await testCluster({ nodes: 1 }))
   const dure = cleanup.use(await open({ connect: addresses, tracing: true }))
-  for (const name of ['user', 'order', 'payment']) {
-    const service = cleanup.use(
-      new ServiceProcess(name, addresses, undefined, ['--traces', `${node}/v1/traces`]),
-    )
-    await service.start()
-    await dure.service(name).register({ url: service.url })
-  }
+  const args = [`--connect=${addresses[0]}`, `--traces=${node}/v1/traces`]
+  await Promise.all(serviceNames.map((name) => cleanup.use(new ServiceProcess(name, { args })).start()))
+  const put = (service: string, path: string, body: unknown) =>
+    jsonClient(dure.service(service).fetch)('PUT', path, body)
 
-  await dure.service('user').fetch('/customers/alice', { method: 'PUT' })
-  await expect.poll(async () => (await dure.keyspace('wallets').get('alice')).exists).toBe(true)
-  // Bob has no wallet: his order fails twice.
-  for (const [id, customer] of ['alice', 'alice', 'alice', 'bob'].entries()) {
-    const body = JSON.stringify({ customer, item: 'tea', price: 1 })
-    await dure.service('order').fetch(`/orders/${id}`, { method: 'PUT', body })
-  }
+  await put('catalogue', '/products/tea/green', sampleProducts['tea/green'])
+  await put('user', '/customers/alice', { name: 'Alice', email: 'alice@example.com' })
+  // Waiting for the events in the store adds no calls to the graph, and spares the orders a retry.
+  const orders = new Orders(dure)
+  const prices = dure.projection('shop-prices', { from: productEvents(dure), version: 1, handle() {} })
+  const { balances } = new Wallets(dure)
+  for (const read of [
+    () => prices.get('tea/green'),
+    () => orders.buyers.get('alice'),
+    () => balances.get('alice'),
+  ])
+    await expect.poll(read).toMatchObject({ exists: true })
+
+  // The carrier refuses the last order, so it is refunded and its stock is returned.
+  for (const [id, city] of ['KR/Seoul', 'KR/Busan', 'PT/Lisbon', 'NO/Tromsø'].entries())
+    await put('order', `/orders/${id}`, { customer: 'alice', lines: [{ sku: 'tea/green', count: 1 }], city })
   await dure.service('payment').fetch('/wallets/bob')
   await expect(dure.service('mail').fetch('/')).rejects.toThrow('no process serves')
 
@@ -51,7 +63,9 @@ test.runIf(zipkin)('Zipkin draws the same graph of the shop: calls, events and f
   const theirs = async () => {
     const url = new URL(`/api/v2/dependencies?endTs=${Date.now()}&lookback=${Date.now() - beganMs}`, zipkin)
     const links = (await (await fetch(url)).json()) as Links
+    // Only Zipkin draws a service's calls to itself. The catalogue makes one when it confirms a reservation.
     return links
+      .filter(({ parent, child }) => parent !== child)
       .map((link) => `${link.parent} → ${link.child} ${link.callCount} ${link.errorCount ?? 0}`)
       .sort()
   }
@@ -59,12 +73,17 @@ test.runIf(zipkin)('Zipkin draws the same graph of the shop: calls, events and f
     await expect
       .poll(graph, { timeout: 30_000, interval: 500 })
       .toEqual([
+        'catalogue → order 1 0',
+        'customers → catalogue 1 0',
         'customers → mail 1 1',
         'customers → order 4 0',
         'customers → payment 1 1',
         'customers → user 1 0',
-        'order → payment 5 2',
-        'payment → order 3 0',
+        'order → catalogue 9 0',
+        'order → payment 5 0',
+        'order → user 4 0',
+        'user → catalogue 1 0',
+        'user → order 1 0',
         'user → payment 1 0',
       ])
   }

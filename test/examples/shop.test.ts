@@ -4,33 +4,51 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 
-const main = join(import.meta.dirname, '../../examples/shop/main.ts')
+const run = (program: string, ...args: readonly string[]) =>
+  promisify(execFile)(process.execPath, [join(import.meta.dirname, '../../examples/shop', program), ...args])
 
-test('the shop takes orders while its payment service is gone, and each is paid once', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [main, '--signal', 'SIGTERM'])
-  expect(stdout).toMatch(/orders +2 +payment +0 +1 /)
-  expect(stdout).toMatch(/The pot was paid after .+, exactly once: Alice has 58 coins/)
-  expect(stdout).toMatch(/found it .+ later/)
-  expect(stdout).toMatch(/cup +2× .+ bob has no wallet/)
-  expect(stdout).toMatch(/The cup was paid .+ Bob has 92 coins/)
-  expect(stdout).toContain('Process 2 answers: pot, tea.')
+function expectTour({ stdout }: { readonly stdout: string }): void {
+  expect(stdout.match(/(?<=^ {3}).+/gm)).toEqual([
+    'The order is shipped. Alice has 388 coins.',
+    'The order is accepted and open. Its saga retries the charge.',
+    'A search for "녹차 설탕" finds "녹차는 설탕이 필요 없어요".',
+    'The order is shipped. Alice has 358 coins.',
+    'The order is cancelled (sold-out). Alice has 358 coins.',
+    'The order is cancelled (undeliverable). Alice has 358 coins.',
+  ])
+  expect(stdout).toContain('the books balance: 2 orders shipped, 42 coins paid, 2 items sold')
+}
+
+test('the shop accepts an order while its payment service is down, charges it once, and compensates refused orders', async () => {
+  expectTour(await run('main.ts'))
+})
+
+test('the shop does the same on PostgreSQL', async () => {
+  expectTour(await run('main.ts', '--postgres', '--signal', 'SIGTERM'))
+})
+
+test.runIf(process.env.KAFKA_HOME)('the shop does the same with its topics in Kafka', async () => {
+  const output = await run('main.ts', '--kafka', '--signal', 'SIGTERM')
+  expect(output.stderr).toContain('in Kafka at')
+  expectTour(output)
 })
 
 /** `DURE_SHOP_CHAOS=60` sets the duration of the chaos run, in seconds. */
 const seconds = process.env.DURE_SHOP_CHAOS
-test.skipIf(seconds === undefined)('under chaos no order is lost or paid twice', async () => {
-  const program = join(import.meta.dirname, '../../examples/shop/chaos.ts')
-  const args = [program, '--seconds', seconds!, '--ports', (await freePorts(3)).join()]
-  const { stdout } = await promisify(execFile)(process.execPath, args)
-  expect(stdout).toContain('valid  0 orders are not paid, 0 wallets are wrong')
+test.runIf(seconds)('under chaos no order is lost or paid twice', async () => {
+  const { stdout } = await run('chaos.ts', '--seconds', seconds!, '--ports', (await freePorts(3)).join())
+  expect(stdout).toMatch(/^valid {2}[1-9]\d* faults?: recovered/m)
+  expect(stdout).toMatch(/^valid {2}the books balance: [1-9]\d* orders shipped/m)
   expect(stdout).not.toContain('invalid')
 })
 
-test.runIf(process.env.DURE_SHOP_KAFKA)(
-  'the shop does the same over Kafka',
-  { timeout: 240_000 },
-  async () => {
-    const { stdout } = await promisify(execFile)(process.execPath, [main, '--kafka', '--signal', 'SIGTERM'])
-    expect(stdout).toMatch(/in Kafka at .+ Alice has 58 coins.+ Bob has 92 coins.+ answers: pot, tea/s)
-  },
-)
+test.for([
+  ['--ports', '9001,9002'],
+  ['--rate', '0'],
+  ['--seconds', 'ten'],
+])('the chaos run refuses %s %s', async (args) => {
+  await expect(run('chaos.ts', ...args)).rejects.toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining(args[0]!),
+  })
+})
