@@ -26,12 +26,20 @@ export interface ListedIndex extends StoredIndex {
 
 /**
  * Lists the keyspaces that have keys, in order. It misses those created with `createKeyspace`, whose keys are stored
- * separately.
+ * separately. The key ranges of the `skipped` keyspaces are not read, so those need not be available.
  */
-export async function* keyspacesWithKeys(store: KeyValueStore, options: ReadOptions): AsyncGenerator<string> {
-  // Skip the internal rows of queues, locks and other blocks: unlike keyspace names, their keys do not start with a
-  // letter.
-  for await (const name of listNames(store, '', options)) if (/^[a-z]/.test(name)) yield name
+export async function* keyspacesWithKeys(
+  store: KeyValueStore,
+  options: ReadOptions,
+  skipped: Iterable<string> = [],
+): AsyncGenerator<string> {
+  const bounds = [undefined, ...[...skipped].sort()]
+  for (const [i, after] of bounds.entries()) {
+    // Skip the internal rows of queues, locks and other blocks: unlike keyspace names, their keys do not start with a
+    // letter.
+    for await (const name of listNames(store, '', options, after, bounds[i + 1]))
+      if (/^[a-z]/.test(name)) yield name
+  }
 }
 
 /** The definitions of a keyspace's indexes, in one read. */

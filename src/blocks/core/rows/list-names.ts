@@ -4,15 +4,17 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
 /**
  * Lists the distinct names in keys of the form `<prefix><name>\0…`. It needs one small read per name, however many rows
- * share that name.
+ * share that name. `after` and `before` are exclusive bounds of the names.
  */
 export async function* listNames(
   store: KeyValueStore,
   prefix: string,
   options?: ReadOptions,
   after?: string,
+  before?: string,
 ): AsyncGenerator<string> {
-  const { from, to } = prefixRange(utf8(prefix))
+  const { from, to: end } = prefixRange(utf8(prefix))
+  const to = before === undefined ? end : utf8(`${prefix}${before}\0`)
   let next: Uint8Array | undefined = after === undefined ? from : prefixRange(utf8(`${prefix}${after}\0`)).to
   while (next !== undefined) {
     let name: string | undefined

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
 import { guard } from '../../../app/guard.ts'
 import { encodeInstance, instanceKey } from '../../../blocks/service/service-rows.ts'
-import { utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
 import { AUDIT, encodeAuditRecords } from '../../../ports/access/audit.ts'
 import { encodeUser, userKey } from '../../../ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../../ports/cluster/keyspace-settings.ts'
@@ -83,6 +83,25 @@ test('only the keyspaces that Dure itself writes are internal', async () => {
   const { items } = await lists.keyspaces.readPage(dure.store)
   expect(items).toHaveLength(4)
   expect(items.filter(({ isInternal }) => !isInternal)).toEqual([{ name: 'dure-fans' }])
+})
+
+test('keyspaces are listed while one with its own replicas is unavailable', async () => {
+  const store = new ReferenceStore(new ReferenceModel())
+  await using dure = new Dure(store)
+  for (const name of ['like', 'likes-2']) await dure.keyspace(name).put('a', 1)
+  await store.put(
+    settingsKey('likes'),
+    encodeSettings({ copy: 'quorum', copies: 2, write: 1, read: 1, conflicts: 'newest' }),
+  )
+  const unavailable = utf8('likes\0a')
+  const range = store.range.bind(store)
+  store.range = ({ from, to }, options) => {
+    if (compareBytes(from, unavailable) <= 0 && (to === undefined || compareBytes(unavailable, to) < 0))
+      throw new Error('likes is unavailable')
+    return range({ from, to }, options)
+  }
+  const { items } = await lists.keyspaces.readPage(store)
+  expect(items.map(({ name }) => name)).toEqual(['like', 'likes-2', 'likes'])
 })
 
 test('the entries of a cache are counted up to a limit', async () => {

@@ -33,10 +33,9 @@ export const storeLists = {
   keyspaces: list({
     access: 'view',
     async *find(store) {
-      // `keyspacesWithKeys` reads only the main store, so it would miss the keyspaces with settings.
+      // The keyspaces with settings are listed without reading their keys, because they may be unavailable.
       const created = await createdKeyspaces(store, READING)
-      for await (const name of keyspacesWithKeys(store, READING))
-        if (!created.has(name)) yield listedKeyspace(name)
+      for await (const name of keyspacesWithKeys(store, READING, created.keys())) yield listedKeyspace(name)
       for (const [name, settings] of created) yield listedKeyspace(name, settings)
     },
   }),
