@@ -14,7 +14,7 @@ import { list, READING } from './list.ts'
 
 const CACHE_ENTRIES_MAX = 1_000
 
-interface ListedKeyspace {
+export interface ListedKeyspace {
   readonly name: string
   /** Marks a keyspace with its own replication or sharding, whose keys are not in the main Raft log. */
   readonly hasSettings?: true
