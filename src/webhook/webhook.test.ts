@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { webhook } from './webhook.ts'
 
 test('trouble is posted as text for people and as data for programs', async () => {
@@ -30,6 +30,17 @@ test('trouble is posted as text for people and as data for programs', async () =
     text: 'Dure: group payment of topic orders dead-lettered an event. Last error: `Error: &lt;!channel&gt; no `',
     troubles: [{ kind: 'dead-letter', where, error: 'Error: <!channel> `no`', count: 1 }],
   })
+})
+
+test('a redirect, which may drop the alert, is reported', async () => {
+  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using server = createServer((request, response) => {
+    response.writeHead(request.url === '/old' ? 301 : 200, { location: '/new' }).end()
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  webhook(`http://127.0.0.1:${port}/old`)({ kind: 'stuck', where: 'saga trip/o-1', error: 'no undo' })
+  await expect.poll(() => warning.mock.calls.join()).toContain('redirects, so the alert may be lost')
 })
 
 test.each(['hooks.example.com', 'ftp://hooks.example.com', ''])('%j is refused', (url) => {

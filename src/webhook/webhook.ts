@@ -72,7 +72,15 @@ async function post(url: URL, troubles: readonly CountedTrouble[]): Promise<void
       const signal = AbortSignal.timeout(TIMEOUT_MS)
       const response = await fetch(address, { ...init, signal })
       await response.body?.cancel()
-      if (response.ok) return
+      if (response.ok) {
+        // `fetch` follows most redirects with a GET, without the body. Some receivers redirect only after they have
+        // handled the POST, so a retry could repeat the alert.
+        if (response.redirected) {
+          const message = `the webhook at ${url.host} redirects, so the alert may be lost: use its final URL`
+          warn(new DureError('invalid', message))
+        }
+        return
+      }
       problem = `it responded with the status ${response.status}`
     } catch (error) {
       problem = String(error)
