@@ -17,6 +17,11 @@ const checks = [
     args: ['--noEmit', '-p', join(root, 'src', page, 'page')],
   })),
   {
+    name: 'types of the shop page',
+    script: join(modules, 'typescript/bin/tsc'),
+    args: ['--noEmit', '-p', join(root, 'examples')],
+  },
+  {
     name: 'lint and format',
     script: join(modules, '@biomejs/biome/bin/biome'),
     args: ['check', '--error-on-warnings', root],

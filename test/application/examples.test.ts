@@ -1,64 +1,59 @@
 /** `crashTest` on the unchanged code of the examples `shop` and `travel`. HTTP requests go to the routes without a port. */
-import type { Hono } from 'hono'
+
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { historyService } from '../../examples/shop/history-service.ts'
-import { orderService } from '../../examples/shop/order-service.ts'
-import { paymentService, WELCOME_GIFT } from '../../examples/shop/payment-service.ts'
-import { topicsOf } from '../../examples/shop/topics.ts'
-import { userService } from '../../examples/shop/user-service.ts'
+import { Audit } from '../../examples/shop/audit/audit.ts'
+import { orderEvents } from '../../examples/shop/common/contract.ts'
+import { serviceNames } from '../../examples/shop/common/service.ts'
+import { sampleProducts } from '../../examples/shop/demo/sample-data.ts'
+import { WELCOME_GIFT } from '../../examples/shop/payment/wallets.ts'
 import { bookingService, bookingsOf } from '../../examples/travel/bookings.ts'
 import { addressesOf, tripOf } from '../../examples/travel/trip.ts'
 import { reactToEvents, topicOf } from '../../examples/travel/trip-by-events.ts'
 import { crashTest, type TestDure } from '../../src/entries/testing.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
+import { type Routes, startService, stubNetwork } from '../examples/shop/in-process.ts'
 
 const realWaitMs = 60_000
-const unavailable = (error: Error): Response => new Response(error.message, { status: 503 })
 
 afterEach(() => vi.unstubAllGlobals())
 
-test('the shop charges each order once, and its search and history are complete', async () => {
-  const services = {
-    user: userService,
-    order: orderService,
-    payment: paymentService,
-    history: historyService,
-  }
+test('the shop ships one order and refunds another, whichever service crashes at whichever write', async () => {
   const { boundaries } = await crashTest({
-    realWaitMs,
-    setup: () => new Map<string, Hono>(),
+    realWaitMs: 0,
+    setup: stubNetwork,
     app: Object.fromEntries(
-      Object.entries(services).map(([name, start]) => [
+      serviceNames.map((name) => [
         name,
-        async (dure: TestDure, routes: Map<string, Hono>) =>
-          routes.set(name, (await start(dure)).app.onError(unavailable)),
+        (dure: TestDure, routes: Routes) => startService(dure, name, routes),
       ]),
     ),
     run: async (dure, routes) => {
       /** Retries, as a client does when a process dies during its request. */
-      const put = async (service: string, path: string, body: object): Promise<void> => {
+      const put = async (service: string, path: string, body: unknown): Promise<void> => {
         for (;;) {
           const response = routes.get(service)?.request(path, { method: 'PUT', body: JSON.stringify(body) })
           const responses: Response[] = []
           void Promise.resolve(response).then((each) => each && responses.push(each))
-          await dure.advance(60_000)
+          await dure.advance(1_000)
           if (responses[0]?.ok) return
         }
       }
-      await put('user', '/customers/alice', {})
-      await dure.advance(60_000)
-      await put('user', '/posts/p-1', { customer: 'alice', text: 'lamp' })
-      await put('order', '/orders/o-1', { customer: 'alice', item: 'lamp', price: 60 })
-      await put('order', '/orders/o-2', { customer: 'alice', item: 'desk', price: 500 })
+      const order = { customer: 'alice', lines: [{ sku: 'tea/green', count: 1 }] }
+      await put('catalogue', '/products/tea/green', sampleProducts['tea/green'])
+      await put('user', '/customers/alice', { name: 'Alice', email: 'alice@example.com' })
+      await put('user', '/reviews/r-1', { sku: 'tea/green', text: 'fresh' })
+      await put('order', '/orders/o-1', { ...order, city: 'KR/Seoul' })
+      await put('order', '/orders/o-2', { ...order, city: 'NO/Tromsø' })
     },
     check: async (dure, routes) => {
       const get = async (service: string, path: string) => (await routes.get(service)!.request(path)).json()
-      expect(await get('payment', '/wallets/alice')).toEqual({ balance: WELCOME_GIFT - 60 })
-      expect(await get('order', '/orders/o-1')).toMatchObject({ state: 'paid' })
-      expect(await get('order', '/orders/o-2')).toMatchObject({ state: 'refused' })
-      expect(await get('user', '/search/lamp')).toEqual(['p-1'])
-      expect(await get('history', '/customers/alice/items')).toEqual(['lamp', 'desk'])
-      expect(await dure.published(topicsOf(dure).payments)).toHaveLength(2)
+      expect(await get('payment', '/wallets/alice')).toEqual({ balance: WELCOME_GIFT - 12 })
+      expect(await get('order', '/orders/o-1')).toMatchObject({ state: 'shipped' })
+      expect(await get('order', '/orders/o-2')).toMatchObject({ state: 'cancelled', reason: 'undeliverable' })
+      expect(await get('user', '/reviews?q=fresh')).toMatchObject([{ id: 'r-1' }])
+      expect(await get('order', '/customers/alice/orders')).toHaveLength(2)
+      expect(await dure.published(orderEvents(dure))).toHaveLength(2)
+      expect(await new Audit(dure).check()).toMatchObject({ verdict: 'balanced', stock: { found: 1 } })
     },
   })
   expect(boundaries).toBeGreaterThan(20)

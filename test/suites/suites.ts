@@ -49,6 +49,7 @@ const programSuites: readonly Suite[] = [
       'test/dashboard/sections.test.ts',
       'test/dashboard/stories.test.ts',
       'test/dashboard/tour.test.ts',
+      'test/examples/shop/page.test.ts',
     ],
     env: { DURE_REQUIRE_BROWSER: '1' },
     options: ['--maxWorkers=2'],

@@ -47,7 +47,8 @@ export class Products {
   }
 
   remove(sku: string): Promise<void> {
-    return this.#dure.transact((tx) => {
+    return this.#dure.transact(async (tx) => {
+      if (!(await tx.get(this.#products, sku)).exists) return
       tx.delete(this.#products, sku)
       tx.publish(this.#events, { type: 'removed', sku })
     })

@@ -38,15 +38,20 @@ export class Cities {
 
   /** Returns the featured cities, and a random choice of the imported ones. */
   async suggest(): Promise<ListedCity[]> {
-    const found = new Map(featured)
-    for (let i = 0; i < SUGGESTIONS; i++) {
-      const from = `${randomLetter()}${randomLetter()}/${randomLetter()}`
-      // Other programs also use the default keyspace, so rows that are not cities are skipped.
-      for await (const { key, value } of this.#imported.list({ from, limit: 1, onUnreadable() {} })) {
-        const { data } = City.safeParse(value)
-        if (data !== undefined) found.set(key, data)
-      }
-    }
-    return Array.from(found, ([key, city]) => ({ key, ...city }))
+    const random = await Promise.all(Array.from({ length: SUGGESTIONS }, () => this.#random()))
+    const cities = new Map([...featured, ...random.filter((entry) => entry !== undefined)])
+    return Array.from(cities, ([key, city]) => ({ key, ...city }))
+  }
+
+  async #random(): Promise<[string, City] | undefined> {
+    const [, inCountry] = (await this.#firstFrom(randomLetter() + randomLetter())) ?? []
+    return inCountry && this.#firstFrom(`${inCountry.country}/${randomLetter()}`)
+  }
+
+  /** Other programs also use the default keyspace, so a row that is not a city is ignored. */
+  async #firstFrom(from: string): Promise<[string, City] | undefined> {
+    const [row] = await Array.fromAsync(this.#imported.list({ from, limit: 1, onUnreadable() {} }))
+    const { data } = City.safeParse(row?.value)
+    return row && data && [row.key, data]
   }
 }

@@ -69,8 +69,8 @@ export class Customers {
   }
 
   /** Reads one partition. */
-  async get(id: string): Promise<Customer | undefined> {
-    return (await this.#customers.get(id)).value
+  async get(id: string, consistency: 'strong' | 'eventual' = 'strong'): Promise<Customer | undefined> {
+    return (await this.#customers.get(id, { consistency })).value
   }
 
   /** Queries all partitions, oldest account first. `missing` lists the partitions that did not respond. */

@@ -25,7 +25,9 @@ export function mailWorkers(dure: Dure, customers: Customers): Service['workers'
   const send = () =>
     mails.work(
       async ({ data }) => {
-        const customer = await customers.get(data.customer)
+        // Any replica can supply the address, but only a strong read proves that there is none.
+        const customer =
+          (await customers.get(data.customer, 'eventual')) ?? (await customers.get(data.customer))
         if (customer === undefined) return 'not sent, because the account is closed'
         await provider.send({ to: customer.email, subject: `Your order ${data.order} was ${data.type}` })
         return 'sent'
