@@ -2,7 +2,7 @@ import type {
   PartitionDistribution,
   PartitionLocation,
 } from '../../cluster/node/replication/partitions/inspection.ts'
-import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/primary-replica.ts'
+import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/replica-statistics.ts'
 import type {
   KeyLocation,
   KeyspaceDistribution,

@@ -1,4 +1,4 @@
-import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/primary-replica.ts'
+import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/replica-statistics.ts'
 import type { LeaderlessStatistics } from '../../cluster/node/replication/quorum/leaderless.ts'
 import type { Metric } from '../../metrics/metric.ts'
 

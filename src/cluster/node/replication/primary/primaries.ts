@@ -19,12 +19,8 @@ import type { PrimaryKeyspaces } from '../../state-machine/catalog/primary-keysp
 import { AbandonedGroups } from './abandoned-groups.ts'
 import { placeNewKeyspaces } from './initial-placement.ts'
 import { releaseOrphanedKeyspaces } from './orphaned-keyspaces.ts'
-import {
-  type PlacementRow,
-  PrimaryReplica,
-  type PrimaryReplicaDependencies,
-  type PrimaryReplicaStatistics,
-} from './primary-replica.ts'
+import { type PlacementRow, PrimaryReplica, type PrimaryReplicaDependencies } from './primary-replica.ts'
+import type { PrimaryReplicaStatistics } from './replica-statistics.ts'
 import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
 const POLL_INTERVAL_MS = 250

@@ -25,6 +25,7 @@ import { AwaitedWrites } from './awaited-writes.ts'
 import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
 import { ownedRangeOf } from './owned-range.ts'
+import type { PrimaryReplicaStatistics } from './replica-statistics.ts'
 import { type SendRequest, withAdaptiveTimeout, writePlacement } from './write-placement.ts'
 
 /** A replica that has been silent for this long no longer blocks writes. */
@@ -52,21 +53,6 @@ export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly ask: SendRequest
   /** The replica that should take over because this node is slow, if any. */
   readonly fasterReplica: (group: Group) => NodeId | undefined
-}
-
-/** Statistics of one replica, for operators and metrics. */
-export interface PrimaryReplicaStatistics {
-  readonly name: string
-  readonly epoch: number
-  readonly isPrimary: boolean
-  /**
-   * The replicas as the primary sees them; empty on other nodes. `behind` is the number of writes that a replica lacks.
-   */
-  readonly copies: readonly {
-    readonly node: number
-    readonly state: 'primary' | 'in step' | 'catching up' | 'away'
-    readonly behind: number
-  }[]
 }
 
 /** The row of the system group that holds the keyspace's placement. */
