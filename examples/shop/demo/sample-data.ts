@@ -18,7 +18,7 @@ export const sampleProducts: Readonly<Record<string, Product>> = {
   // It often sells out.
   'pottery/moon-jar': product('Moon jar', '달항아리', 60, 2),
   'sweets/honey-cookies': product('Honey cookies', '약과', 5),
-  'sweets/rice-cake': product('Green tea rice cake', '녹차떡', 7),
+  'sweets/rice-cake': product('Green tea cake', '녹차떡', 7),
   'sweets/persimmons': product('Dried persimmons', '곶감', 11),
   'books/tea': product('A history of tea', '차의 역사', 24),
   'books/pottery': product('Pottery at home', '집에서 빚는 도자기', 18),

@@ -35,6 +35,7 @@ export class SimulatedCustomers {
   readonly #waiting: Shopper[] = []
   #turns = 0
   #arrivals = 0
+  #reviews = 0
 
   /** `api` calls the gateway. `userService` lists the accounts, including those of an earlier run. */
   constructor(api: JsonClient, userService: JsonClient) {
@@ -47,7 +48,7 @@ export class SimulatedCustomers {
     const turn = this.#turns++
     await Promise.all([
       this.#serveNext(),
-      turn % REVIEW_EVERY_TURNS === 0 && this.#review(turn / REVIEW_EVERY_TURNS),
+      (turn < sampleReviews.length || turn % REVIEW_EVERY_TURNS === 0) && this.#review(),
       turn % CLOSE_EVERY_TURNS === CLOSE_EVERY_TURNS - 1 && this.#closeOldAccounts(),
     ])
   }
@@ -100,8 +101,8 @@ export class SimulatedCustomers {
     await this.#api('PUT', `/orders/${shopper.order.id}`, shopper.order.body)
   }
 
-  async #review(count: number): Promise<void> {
-    const number = count % sampleReviews.length
+  async #review(): Promise<void> {
+    const number = this.#reviews++ % sampleReviews.length
     await this.#api('PUT', `/reviews/${PREFIX}${number}`, sampleReviews[number])
   }
 

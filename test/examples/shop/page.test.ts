@@ -72,6 +72,12 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     await pressUntil('Place order', page.getByText('Your cart is empty.'))
   }
 
+  /** Waits until the page shows only what it has requested after this call. */
+  const refreshed = () =>
+    Promise.all(
+      ['audit', 'features'].map(async (name) => (await page.waitForRequest(`**/demo/${name}`)).response()),
+    )
+
   async function follow(link: Locator, text: string) {
     const [popup] = await Promise.all([page.context().waitForEvent('page'), link.click()])
     await popup.getByText(text).first().waitFor()
@@ -88,7 +94,7 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     await page.getByLabel('Search products').fill('녹차')
     await expect
       .poll(() => region('Products').locator('strong').allTextContents())
-      .toEqual(['Green tea rice cake', 'Green tea'])
+      .toEqual(['Green tea cake', 'Green tea'])
     await page.getByLabel('Search products').fill('')
     await see('Cart', 'Wallet: 400 coins')
     await order('Green tea', 'KR/Seoul')
@@ -135,6 +141,7 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     await order('Teapot', 'KR/Busan')
     await orderOf('Teapot').getByText('In progress').waitFor()
     await press('Add Honey cookies to the cart')
+    await refreshed()
     for (const feature of ['Search', 'Carts', 'Reviews', 'New orders'])
       await see('What works now', `${feature} Up`)
     await see('Live audit', 'The books balance')
@@ -153,6 +160,7 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     await press('Start the payment service')
     await orderOf('Teapot').getByText('Shipped').waitFor()
     await see('Cart', 'Wallet: 358 coins')
+    await refreshed()
     await see('What works now', 'Payments Up')
     await see('Live audit', 'The books balance')
     expect(verdicts).not.toContain('unbalanced')
