@@ -17,9 +17,13 @@ const realWaitMs = 60_000
 
 afterEach(() => vi.unstubAllGlobals())
 
-test('the shop ships one order and refunds another, whichever service crashes at whichever write', async () => {
+test('the shop ships one order and refunds another, whichever service crashes at whichever write', {
+  timeout: 1_200_000,
+}, async () => {
   const { boundaries } = await crashTest({
+    // A step may await a request to a crashed service, and the clock must move for that service to restart.
     realWaitMs: 0,
+    settleMs: 40_000,
     setup: stubNetwork,
     app: Object.fromEntries(
       serviceNames.map((name) => [
@@ -56,7 +60,7 @@ test('the shop ships one order and refunds another, whichever service crashes at
       expect(await new Audit(dure).check()).toMatchObject({ verdict: 'balanced', stock: { found: 1 } })
     },
   })
-  expect(boundaries).toBeGreaterThan(20)
+  expect(boundaries).toBeGreaterThan(100)
 })
 
 describe.for([

@@ -13,6 +13,9 @@ import { nodeTime } from '../../../src/runtime/node/node-time.ts'
 
 export type Routes = Map<string, Hono>
 
+/** Settles the requests that a crashed process never answers, as their connections would be reset. */
+const resets = new WeakMap<Hono, PromiseWithResolvers<Response>>()
+
 /** Sends requests for `http://NAME` to the routes of that service, until the test ends. */
 export function stubNetwork(): Routes {
   const routes: Routes = new Map()
@@ -24,13 +27,16 @@ export function stubNetwork(): Routes {
   })
   vi.stubGlobal('fetch', async (url: string, init: RequestInit) => {
     const app = routes.get(new URL(url).host)
-    return app?.request(url, init) ?? new Response('the service is down', { status: 503 })
+    if (app === undefined) return new Response('the service is down', { status: 503 })
+    return Promise.race([app.request(url, init), resets.get(app)!.promise])
   })
   return routes
 }
 
 export async function startService(dure: Dure, name: ServiceName, routes: Routes): Promise<void> {
   const { app, workers } = await services[name](dure)
+  resets.get(routes.get(name)!)?.resolve(new Response(null, { status: 502 }))
+  resets.set(app, Promise.withResolvers())
   routes.set(name, app)
   for (const start of workers) await start()
   await dure.service(name).register({ url: `http://${name}` })
