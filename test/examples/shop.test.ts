@@ -36,8 +36,14 @@ test.runIf(process.env.KAFKA_HOME)('the shop does the same with its topics in Ka
 /** `DURE_SHOP_CHAOS=60` sets the duration of the chaos run, in seconds. */
 const seconds = process.env.DURE_SHOP_CHAOS
 test.runIf(seconds)('under chaos no order is lost or paid twice', async () => {
-  const { stdout } = await run('chaos.ts', '--seconds', seconds!, '--ports', (await freePorts(3)).join())
-  expect(stdout).toMatch(/^valid {2}[1-9]\d* faults?: recovered/m)
+  const { stdout, stderr } = await run(
+    'chaos.ts',
+    '--seconds',
+    seconds!,
+    '--ports',
+    (await freePorts(3)).join(),
+  )
+  expect(stderr).toMatch(/^valid {2}[1-9]\d* faults?: recovered/m)
   expect(stdout).toMatch(/^valid {2}the books balance: [1-9]\d* orders shipped/m)
   expect(stdout).not.toContain('invalid')
 })
