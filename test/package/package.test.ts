@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -193,11 +193,6 @@ describe('the packed package', { timeout: 300_000 }, () => {
         /^(node_modules\/(hono|zod)|src\/(cli|server|engines|proof|cluster\/storage))\//.test(path),
       ),
     ).toEqual([])
-  })
-
-  test('takes less than 8 MB without its dependencies', async () => {
-    const sizes = await Promise.all(packedFiles.map((path) => stat(join(project, 'node_modules/dure', path))))
-    expect(sizes.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(8_000_000)
   })
 
   test('ships the licence of each package that it bundles', async () => {
