@@ -27,8 +27,19 @@ if (flags.includes('--idle')) {
     const shop = [SHOP, '--live', ...kafka, ...flags.filter((flag) => flag === '--read-only')]
     // The offsets of a consumer group belong either to the store or to Kafka, so each has its own cluster.
     const directory = kafka.length > 0 ? 'data/kafka' : 'data/local'
+    if (kafka.length > 0) {
+      // The dashboard starts before the shop's broker, so it needs the broker's address in advance.
+      const port = kafka[1] === undefined ? await freeBrokerPort() : undefined
+      if (port !== undefined) shop.push(`--broker-port=${port}`)
+      flags.push(`--kafka=${kafka[1] ?? `127.0.0.1:${port}`}`)
+    }
     await up(directory, [...flags, '--', process.execPath, ...process.execArgv, ...shop])
   }
+}
+
+async function freeBrokerPort() {
+  const { freePort } = await import('../examples/shop/demo/start-kafka.ts')
+  return freePort()
 }
 
 /** Removes a flag and its optional value from `flags`, and returns them. */

@@ -14,6 +14,8 @@ import { tour } from './demo/tour.ts'
 const options = {
   /** Stores the topics in Kafka: at the addresses that follow, or in a broker that is started. */
   kafka: { type: 'boolean', default: false },
+  /** The port of the broker that is started. By default, a free one. */
+  'broker-port': { type: 'string' },
   /** Uses PostgreSQL instead of a cluster: at the URL that follows, or in a temporary server. */
   postgres: { type: 'boolean', default: false },
   /** Keeps the shop open after the tour, until Ctrl-C. */
@@ -58,6 +60,9 @@ async function run(): Promise<void> {
     .max(65_530)
     .safeParse(values.port ?? defaultPort)
   if (port === undefined) throw new Error(`--port is ${values.port}: use a number from 0 to 65530`)
+  const brokerPort = values['broker-port'] === undefined ? undefined : Number(values['broker-port'])
+  if (brokerPort !== undefined && !z.int().min(1).max(65_535).safeParse(brokerPort).success)
+    throw new Error(`--broker-port is ${values['broker-port']}: use a number from 1 to 65535`)
 
   const cluster =
     !values.postgres && DURE_DIRECTORY && DURE_HTTP ? new LocalCluster(DURE_DIRECTORY, DURE_HTTP) : undefined
@@ -65,10 +70,10 @@ async function run(): Promise<void> {
     ? await postgresAt(positionals.find(isPostgresUrl))
     : await clusterAt(DURE_CONNECT)
   const kafka = positionals.filter((address) => !isPostgresUrl(address)).flatMap((list) => list.split(','))
-  if (values.kafka && kafka.length === 0)
-    kafka.push(
-      cleanup.use(await startKafka(join(cluster?.directory ?? temporaryDirectory(), 'kafka'))).address,
-    )
+  if (values.kafka && kafka.length === 0) {
+    const directory = join(cluster?.directory ?? temporaryDirectory(), 'kafka')
+    kafka.push(cleanup.use(await startKafka(directory, brokerPort)).address)
+  }
   if (values.kafka) console.error(`The shop's topics are in Kafka at ${kafka}.`)
 
   const dashboardUrl = cluster && DURE_DASHBOARD

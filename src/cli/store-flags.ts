@@ -127,7 +127,11 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(linkPair, 'link create, link pause, link resume, link remove'),
   ...all(ownCluster, 'simulate, compare, guarantees, maelstrom test, maelstrom node'),
   ...all(noStore, 'certificates create, user first, role list, check, complete'),
-  up: { uses: LOCAL, harmless: ['kafka'], does: 'starts a cluster on this machine, without certificates' },
+  up: {
+    uses: [...LOCAL, 'kafka'],
+    harmless: [],
+    does: 'starts a cluster on this machine, without certificates',
+  },
   node: { uses: ['directory', 'certificates'], harmless: [], does: 'runs one member of a cluster' },
   status: { ...cluster, uses: [...LOCAL, 'connect', 'certificates'], harmless: ['kafka', 'node'] },
   recover: {

@@ -9,14 +9,17 @@ import { promisify } from 'node:util'
 const CLUSTER_ID = Buffer.from('dure-shop-broker').toString('base64url')
 
 /** Starts one broker of the Kafka in `KAFKA_HOME`. A directory that was used before keeps its events. */
-export async function startKafka(directory: string): Promise<AsyncDisposable & { readonly address: string }> {
+export async function startKafka(
+  directory: string,
+  wantedPort?: number,
+): Promise<AsyncDisposable & { readonly address: string }> {
   const home = process.env.KAFKA_HOME
   if (!home || !existsSync(join(home, 'libs'))) {
     throw new Error(
       'Kafka was not found. Unpack a release from https://kafka.apache.org/downloads, set KAFKA_HOME to its directory and put java in the PATH, or give the address of a running broker: `--kafka 127.0.0.1:9092`',
     )
   }
-  const [port, controllerPort] = await Promise.all([freePort(), freePort()])
+  const [port, controllerPort] = await Promise.all([wantedPort ?? freePort(), freePort()])
   const settingsPath = join(directory, 'server.properties')
   const logPath = join(directory, 'kafka.log')
   const settings = [
@@ -60,7 +63,7 @@ export async function startKafka(directory: string): Promise<AsyncDisposable & {
   }
 }
 
-async function freePort(): Promise<number> {
+export async function freePort(): Promise<number> {
   await using server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   return (server.address() as AddressInfo).port

@@ -152,6 +152,7 @@ async function run(
         port: isPortConflict(file, port) ? 0 : port,
         where: whereOption(options),
         readOnly: own.readOnly,
+        brokers: options.kafka,
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
     } catch (error) {

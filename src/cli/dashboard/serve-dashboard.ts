@@ -18,6 +18,8 @@ export interface ServedCluster {
   /** The flag to append to displayed commands (` --directory …`), or '' if they find this cluster without it. */
   readonly where: string
   readonly readOnly?: boolean | undefined
+  /** The Kafka brokers, if the topics are in Kafka. */
+  readonly brokers?: readonly string[] | undefined
 }
 
 const FAULT_TIMEOUT_MS = 2_000
@@ -29,6 +31,7 @@ export async function serveDashboard({
   port,
   where,
   readOnly,
+  brokers,
 }: ServedCluster): Promise<RunningDashboard> {
   // Imported lazily, so that it does not delay the start of the cluster.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
@@ -44,6 +47,7 @@ export async function serveDashboard({
     playStory: playOnThread,
     port,
     readOnly,
+    events: brokers && (await import('../../engines/kafka/kafka.ts')).kafka({ brokers }),
     commands: { program: 'npx dure', where },
     nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),
     connect: async () => {

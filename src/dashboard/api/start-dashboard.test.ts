@@ -1,6 +1,8 @@
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
+import type { EventLog } from '../../ports/event-log/event-log.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { createLog } from '../../server/log/log.ts'
@@ -24,7 +26,7 @@ async function start(options: Partial<DashboardOptions> = {}) {
   })
   onTestFinished(() => dashboard.close())
   const send = (path: string, init?: RequestInit) => fetch(`http://127.0.0.1:${dashboard.port}${path}`, init)
-  return { dure, logged, send }
+  return { dure, dashboard, logged, send }
 }
 
 test('the server connects to the cluster when the page is opened, and again if that has failed', async () => {
@@ -37,6 +39,38 @@ test('the server connects to the cluster when the page is opened, and again if t
   await expect.poll(() => connect.mock.calls.length).toBe(1)
   await statusOf('/v1/range')
   expect(connect).toHaveBeenCalledTimes(2)
+})
+
+test('topics are read from the event engine, which is closed with the dashboard', async () => {
+  const elsewhere = new Dure(new ReferenceStore(new ReferenceModel()))
+  await elsewhere.topic('orders').publish('tea')
+  const stored = new StoredEventLog(elsewhere.store)
+  const close = vi.fn(async () => {})
+  const log: EventLog & AsyncDisposable = {
+    guarantees: stored.guarantees,
+    append: stored.append.bind(stored),
+    read: stored.read.bind(stored),
+    extent: stored.extent.bind(stored),
+    trim: stored.trim.bind(stored),
+    [Symbol.asyncDispose]: close,
+  }
+  const { dashboard, send } = await start({
+    connect: async () => new ReferenceStore(new ReferenceModel()),
+    events: { name: 'kafka', open: async () => log },
+  })
+
+  expect(await (await send('/v1/topics/orders/events')).json()).toMatchObject({ items: [{ data: 'tea' }] })
+  await dashboard.close()
+  expect(close).toHaveBeenCalled()
+})
+
+test('an event engine without its driver is reported, and the store is still served', async () => {
+  const { logged, send } = await start({
+    connect: async () => new ReferenceStore(new ReferenceModel()),
+    events: { name: 'kafka', open: () => Promise.reject(new Error('install the driver')) },
+  })
+  expect((await send('/v1/queues')).status).toBe(200)
+  expect(logged).toMatchObject([{ event: 'topics-not-connected', message: 'install the driver' }])
 })
 
 test('a client that is not a browser can use the API, and the changes of an operator are logged', async () => {

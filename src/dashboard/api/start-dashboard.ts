@@ -7,6 +7,7 @@ import { createAdaptorServer } from '@hono/node-server'
 import { Hono } from 'hono'
 import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { EventEngine } from '../../ports/event-log/event-engine.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import {
   clusterRoutes,
@@ -40,6 +41,8 @@ export interface DashboardOptions extends ObserverOptions {
    * failure.
    */
   readonly connect: () => Promise<KeyValueStore | Dure>
+  /** Where the topics are, if they are not in the store. Ignored if `connect` returns a `Dure`. */
+  readonly events?: EventEngine | undefined
   /** The engine of a store that is not a Dure cluster. */
   readonly engine?: string
   /** Refuses every change. */
@@ -74,7 +77,15 @@ export async function startDashboard(
   let connected: Promise<Dure> | undefined
   const dure = (): Promise<Dure> =>
     (connected ??= options.connect().then(
-      (found) => (found instanceof Dure ? found : new Dure(found, undefined, { logger: blockLogger(log) })),
+      async (found) => {
+        if (found instanceof Dure) return found
+        // Without the engine's driver, all other pages still work, and the topics are shown as external.
+        const events = await options.events?.open().catch(({ message }: Error) => {
+          log.warn('topics-not-connected', { message })
+          return undefined
+        })
+        return new Dure(found, undefined, { logger: blockLogger(log), events })
+      },
       (error: unknown) => {
         connected = undefined
         throw error
