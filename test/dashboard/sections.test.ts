@@ -3,6 +3,7 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { getLink, putLink, putLinkState } from '../../src/blocks/link/admin.ts'
+import { GroupRows } from '../../src/blocks/topic/group/storage/group-rows.ts'
 import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
@@ -115,6 +116,23 @@ describe.runIf(requireChromium())('the sections of a cluster with data', () => {
     await column('Lag').toEqual(['5'])
     await click('Sagas')
     await page.getByRole('row', { name: 'trip 4 0 0 0' }).waitFor()
+  })
+
+  test('the lag of a topic in Kafka is shown as unknown, and not as zero', async () => {
+    // Offsets of several partitions can only belong to Kafka.
+    const key = new GroupRows('orders', 'billing').position(0)
+    const { value } = await dure.store.get(key)
+    onTestFinished(async () => void (await dure.store.put(key, value!)))
+    await dure.store.put(key, utf8('0.0.0'))
+    fake.blocks = await readBlockStatistics(dure.store)
+    await open('overview')
+    await texts('.totals a').toContain('Consumer lagunknown')
+    await page.getByText('not connected to Kafka').waitFor()
+    await click('Cluster')
+    await expect.poll(() => lane('Consumer lag')).toMatchObject({ value: '0+' })
+    await click('Topics')
+    await column('Lag').toEqual(['unknown'])
+    await page.getByText('not connected to Kafka').waitFor()
   })
 
   test('a lane has a scale and marks a lower bound, and the only table beside it lists the nodes', async () => {

@@ -34,7 +34,7 @@ export async function readBlockStatistics(store: KeyValueStore): Promise<Omit<Bl
   }
 }
 
-/** The totals that may be too low, because a count reached its limit or its rows could not be read. */
+/** The totals that may be too low, because a count reached its limit or its data could not be read. */
 function lowerBounds(queues: readonly CountedQueue[], metrics: readonly Metric[]): BlockTotal[] {
   const hasFailed = (collector: string): boolean =>
     metrics.some(({ labels, value }) => labels?.collector === collector && value === 0)
@@ -47,7 +47,10 @@ function lowerBounds(queues: readonly CountedQueue[], metrics: readonly Metric[]
     sumMetrics(metrics, 'dure_group_dead_letters') >= COUNTED_MAX
   )
     totals.push('dead_letters')
-  if (hasFailed('topics')) totals.push('events_behind')
+  // A consumer group of a topic in Kafka has no metric for its lag.
+  const count = (name: string): number => metrics.filter((metric) => metric.name === name).length
+  if (hasFailed('topics') || count('dure_group_lag_events') < count('dure_group_members'))
+    totals.push('events_behind')
   if (hasFailed('sagas') || sumMetrics(metrics, 'dure_sagas') >= COUNTED_MAX)
     totals.push('sagas_open', 'sagas_stuck')
   return totals

@@ -12,18 +12,22 @@ type SharedWithTimeline = Extract<
 >
 export type Totals = Readonly<Record<SharedWithTimeline | 'jobs_running', Total>>
 
+/** Whether a consumer group reads from Kafka, which the server is not connected to. */
+export const hasUnknownLag = (topics: Blocks['topics']): boolean =>
+  topics.some(({ is_external, groups }) => is_external && groups.length > 0)
+
 /** The totals of the overview. Each counts the same things as the timeline's statistic of the same name. */
 export function totalsOf({ queues, sagas, topics }: Omit<Blocks, 'schedules'>): Totals {
   const groups = topics.flatMap((topic) => topic.groups)
-  // The store does not know the lag of a topic in Kafka.
   const storedGroups = topics.flatMap((topic) => (topic.is_external ? [] : topic.groups))
+  const storedLag = sum(storedGroups, ({ lag }) => lag)
   return {
     dead_letters: sum([...queues, ...groups], (owner) =>
       'failed' in owner ? owner.failed : owner.dead_letters,
     ),
     jobs_waiting: sum(queues, ({ waiting }) => waiting),
     jobs_running: sum(queues, ({ running }) => running),
-    events_behind: sum(storedGroups, ({ lag }) => lag),
+    events_behind: { ...storedLag, isLowerBound: storedLag.isLowerBound || hasUnknownLag(topics) },
     sagas_open: sum(sagas, ({ due, running, waiting, stuck }) => due + running + waiting + stuck),
     sagas_stuck: sum(sagas, ({ stuck }) => stuck),
   }

@@ -126,10 +126,11 @@ const [SECOND_HOLDS_MS, BLOCKS_HOLD_MS] = [4_000, 65_000]
 const verdicts = signal<readonly VerdictRecord[]>([])
 
 /**
- * Whether a metric's chart row (lane) is hidden because all its values are zero. Such lanes are only listed by name.
+ * Whether a metric's chart row (lane) is hidden because all its values are known to be zero. Such lanes are only listed
+ * by name.
  */
 const isQuiet = ({ isAlways, series }: Lane): boolean =>
-  isAlways !== true && series.values.every((value) => value === 0)
+  isAlways !== true && series.values.every((value) => value === 0) && series.isLowerBound?.at(-1) !== true
 
 const lanes = computed(() => lanesOf(histories.value, range.value, messages.value.lanes))
 

@@ -7,13 +7,14 @@ import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
-import { type Total, totalsOf } from '../../view/totals.ts'
-import { localized, messages, shellText } from '../language.tsx'
+import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
+import { localized, messages, shellText, Text } from '../language.tsx'
 import { runHref, runsRequest } from '../sagas/saga-state.tsx'
 import { type Page, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
 import { Badge, Count, PageHead, span, Time } from '../shell/parts.tsx'
 import { condition, dashboardState, hasNodes, lostSince, now } from '../state.ts'
+import { topicText } from '../topics/topic-text.ts'
 
 const text = localized(overviewMessages)
 const QUERY = { limit: '100' }
@@ -38,6 +39,7 @@ export function OverviewSection() {
   }
   const isWhole = lists.every(({ found }) => found !== undefined)
   const isPartial = lists.some(({ found }) => found?.next != null)
+  const isLagUnknown = hasUnknownLag(blocks.topics)
   return (
     <>
       <PageHead title={shellText.value.sections.overview} badge={<Health />} />
@@ -49,7 +51,12 @@ export function OverviewSection() {
             blocks={blocks}
             pages={{ queues: queues.found, sagas: sagas.found, topics: topics.found }}
           />
-          <Attention blocks={blocks} isCertain={error === undefined && !isPartial} />
+          <Attention blocks={blocks} isCertain={error === undefined && !isPartial && !isLagUnknown} />
+          {isLagUnknown && (
+            <p class="quiet">
+              <Text of={topicText.value.someExternal} />
+            </p>
+          )}
           {isPartial && <p class="quiet">{text.value.isPartial}</p>}
         </>
       )}
@@ -97,7 +104,11 @@ function TotalTiles({ blocks, pages }: TotalTilesProps) {
       <a class="card" href={href(sections.slice(0, 1))}>
         {title}
         <b>
-          <Count of={total.count} isLowerBound={total.isLowerBound || hasMore} isBad={isBad} />
+          {total.count === 0 && total.isLowerBound ? (
+            <span class="quiet">{topicText.value.unknown}</span>
+          ) : (
+            <Count of={total.count} isLowerBound={total.isLowerBound || hasMore} isBad={isBad} />
+          )}
         </b>
       </a>
     )

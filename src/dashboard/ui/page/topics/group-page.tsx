@@ -31,7 +31,7 @@ export function GroupPage({ topic, group }: { readonly topic: string; readonly g
         {({ lag, oldest_at_ms, dead_letters, is_lower_bound, processes }) => (
           <Facts
             of={[
-              [text.lag, !polled.found?.is_external && <Count of={lag} />],
+              [text.lag, polled.found?.is_external ? text.unknown : <Count of={lag} />],
               [text.oldest, oldest_at_ms !== undefined && <Time ms={oldest_at_ms} />],
               [text.deadLetters, <Count of={dead_letters} isLowerBound={is_lower_bound} isBad />],
               [

@@ -1,6 +1,6 @@
 import type { GroupSummary, TopicEvent, TopicSummary } from '../../../../server/api/blocks/topic-routes.ts'
 import { href } from '../../view/address.ts'
-import { shellText } from '../language.tsx'
+import { shellText, Text } from '../language.tsx'
 import { apiPath, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
 import { address, hrefWith } from '../shell/location.ts'
@@ -30,11 +30,17 @@ const total = (groups: readonly GroupSummary[], field: 'lag' | 'dead_letters'): 
 
 function TopicList() {
   const text = topicText.value
+  const topics = usePage<TopicSummary>('/v1/topics')
   return (
     <>
       <PageHead title={shellText.value.sections.topics} />
+      {topics.found?.items.some(({ is_external }) => is_external) && (
+        <p class="quiet">
+          <Text of={text.someExternal} />
+        </p>
+      )}
       <PagedTable
-        of={usePage<TopicSummary>('/v1/topics')}
+        of={topics}
         keyOf={({ name }) => name}
         empty={text.none}
         columns={[
@@ -62,7 +68,7 @@ function TopicList() {
           {
             title: text.lag,
             kind: 'number',
-            cell: (topic) => !topic.is_external && <Count of={total(topic.groups, 'lag')} />,
+            cell: (topic) => (topic.is_external ? text.unknown : <Count of={total(topic.groups, 'lag')} />),
           },
           {
             title: text.deadLetters,
@@ -107,7 +113,11 @@ function TopicPage({ topic }: { readonly topic: string }) {
                   kind: 'number',
                   cell: ({ members }) => members || <Badge tone="warn">{text.noMembers}</Badge>,
                 },
-                { title: text.lag, kind: 'number', cell: ({ lag }) => !is_external && <Count of={lag} /> },
+                {
+                  title: text.lag,
+                  kind: 'number',
+                  cell: ({ lag }) => (is_external ? text.unknown : <Count of={lag} />),
+                },
                 { title: text.oldest, kind: 'number', cell: (group) => <Time ms={group.oldest_at_ms} /> },
                 {
                   title: text.deadLetters,

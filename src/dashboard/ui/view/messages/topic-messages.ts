@@ -15,7 +15,11 @@ export const topicMessages = sectionMessages(
     deadLetters: 'Dead letters',
     noDeadLetters: 'This group has no dead letters.',
     inKafka: 'in Kafka',
-    external: 'The events of this topic are in Kafka, which this server is not connected to.',
+    unknown: 'unknown',
+    external:
+      'The events of this topic are in Kafka, which this server is not connected to. To see them and the lag, pass `--kafka` to `dure up` or `dure dashboard`, or mount `adminApp` in a program that uses Kafka.',
+    someExternal:
+      'The events and the lag of topics in Kafka are unknown, because this server is not connected to Kafka. To see them, pass `--kafka` to `dure up` or `dure dashboard`, or mount `adminApp` in a program that uses Kafka.',
     latest: 'Latest',
     fromStart: 'From the start',
     noEvents: 'No events are retained.',
@@ -55,7 +59,11 @@ export const topicMessages = sectionMessages(
     deadLetters: '데드 레터',
     noDeadLetters: '이 그룹에는 데드 레터가 없습니다.',
     inKafka: 'Kafka에 있음',
-    external: '이 토픽의 이벤트는 Kafka에 있으며, 이 서버는 Kafka에 연결되어 있지 않습니다.',
+    unknown: '알 수 없음',
+    external:
+      '이 토픽의 이벤트는 Kafka에 있으며, 이 서버는 Kafka에 연결되어 있지 않습니다. 이벤트와 지연을 보려면 `dure up`이나 `dure dashboard`에 `--kafka`를 지정하거나, Kafka를 쓰는 프로그램에 `adminApp`을 마운트하세요.',
+    someExternal:
+      '이 서버는 Kafka에 연결되어 있지 않아, Kafka에 있는 토픽의 이벤트와 지연을 알 수 없습니다. 보려면 `dure up`이나 `dure dashboard`에 `--kafka`를 지정하거나, Kafka를 쓰는 프로그램에 `adminApp`을 마운트하세요.',
     latest: '최근',
     fromStart: '처음부터',
     noEvents: '보관된 이벤트가 없습니다.',
