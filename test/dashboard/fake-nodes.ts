@@ -106,6 +106,7 @@ const trace: TraceJson = {
   took_ms: 480,
   error: 'stock, lock: <b>busy</b>',
   finding: 'orders → stock, lock failed: <b>busy</b>',
+  finding_parts: { call: 'orders → stock, lock', error: '<b>busy</b>' },
   found_in: 'b',
   parts: [
     partOf('a', null, { service: 'orders', name: 'POST /orders', error: null }),

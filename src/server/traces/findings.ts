@@ -1,5 +1,6 @@
 import type { CollectedSpan } from './otlp.ts'
 import type { Trace } from './trace-collector.ts'
+import type { FindingParts } from './traces-json.ts'
 
 /** Minimum number of spans with the same name from which their typical duration is estimated. */
 const SAMPLES_MIN = 6
@@ -71,20 +72,31 @@ export interface Finding {
   readonly text: string
   /** The span that the finding is about. */
   readonly span: CollectedSpan
+  readonly parts: FindingParts
 }
 
 /** Finds the origin of a trace's error, or else the span that exceeds its typical duration the most. */
 export function diagnose(trace: Trace, usual: UsualTimes): Finding {
   const failed = errorSpan(trace)
-  if (failed !== undefined)
-    return { text: `${describeCall(trace, failed)} failed: ${failed.error}`, span: failed }
+  if (failed !== undefined) {
+    const parts = { call: describeCall(trace, failed), error: failed.error! }
+    return { text: `${parts.call} failed: ${parts.error}`, span: failed, parts }
+  }
   const found = [...ownTimes(trace)]
     .map(([id, own]) => ({ span: trace.get(id)!, own, usual: usual.get(kindOf(trace.get(id)!)) }))
     .reduce((most, each) => (each.own - (each.usual ?? 0) > most.own - (most.usual ?? 0) ? each : most))
-  const usually = found.usual === undefined ? '' : `, usually ${rounded(found.usual)}`
-  const tookMs = Math.max(rootSpan(trace).tookMs, found.own)
-  const text = `${describeCall(trace, found.span)}: ${rounded(found.own)} of ${rounded(tookMs)} ms${usually}`
-  return { text, span: found.span }
+  const parts = {
+    call: describeCall(trace, found.span),
+    self_ms: rounded(found.own),
+    total_ms: rounded(Math.max(rootSpan(trace).tookMs, found.own)),
+    ...(found.usual !== undefined && { usual_ms: rounded(found.usual) }),
+  }
+  const usually = parts.usual_ms === undefined ? '' : `, usually ${parts.usual_ms}`
+  return {
+    text: `${parts.call}: ${parts.self_ms} of ${parts.total_ms} ms${usually}`,
+    span: found.span,
+    parts,
+  }
 }
 
 /** The typical self time of spans, by service and name. */

@@ -3,6 +3,17 @@ import type { JsonOf } from '../transport/json-of.ts'
 
 /** The responses of the trace routes. */
 
+const call = z.string().meta({ description: 'The services and the name of the span.' })
+const findingParts = z.union([
+  z.object({ call, error: z.string() }),
+  z.object({
+    call,
+    self_ms: z.number().meta({ description: 'The duration of the span without its children.' }),
+    total_ms: z.number(),
+    usual_ms: z.number().optional().meta({ description: 'The median `self_ms` of spans with this name.' }),
+  }),
+])
+
 const summary = z.object({
   trace_id: z.string(),
   service: z
@@ -14,6 +25,11 @@ const summary = z.object({
   spans: z.int(),
   error: z.string().nullable().meta({ description: 'The location and message of the first failure.' }),
   finding: z.string().meta({ description: 'Where the error originated, or where the time was spent.' }),
+  finding_parts: findingParts
+    .optional()
+    .meta({
+      description: 'The values in `finding`, for a client that translates it. Older nodes omit them.',
+    }),
   found_in: z.string().meta({ description: 'The `span_id` of the span that the finding is about.' }),
   failure: z
     .object({ service: z.string(), message: z.string(), started_ms: z.number(), took_ms: z.number() })
@@ -55,6 +71,7 @@ export const serviceGraphJson = z.object({
 })
 
 export type TraceSummary = JsonOf<typeof summary>
+export type FindingParts = NonNullable<TraceSummary['finding_parts']>
 export type FailureJson = NonNullable<TraceSummary['failure']>
 export type TracesJson = JsonOf<typeof tracesJson>
 export type TraceJson = JsonOf<typeof traceJson>

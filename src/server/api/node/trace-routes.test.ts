@@ -23,6 +23,9 @@ test('slow traces, which are kept longer than the others, do not count as usual'
   const routes = routerOf(traceRoutes, { dependenciesOf: () => ({ traces: { collector } }) as never })
   const get = async (path: string) => (await routes.request(path)).json()
   const finding = 'stock, GET /: 400 of 400 ms, usually 9'
-  expect(await get(`/v1/traces/${idOf(30_000)}`)).toMatchObject({ finding })
+  expect(await get(`/v1/traces/${idOf(30_000)}`)).toMatchObject({
+    finding,
+    finding_parts: { call: 'stock, GET /', self_ms: 400, total_ms: 400, usual_ms: 9 },
+  })
   expect(await get('/v1/traces?order=slowest&limit=1')).toMatchObject({ traces: [{ finding }] })
 })

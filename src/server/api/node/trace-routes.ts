@@ -113,7 +113,7 @@ function chosen(
 function summaryOf(id: string, trace: Trace, usual: UsualTimes) {
   const { service, name, startMs, tookMs } = rootSpan(trace)
   const failed = errorSpan(trace)
-  const { text, span } = diagnose(trace, usual)
+  const { text, span, parts } = diagnose(trace, usual)
   return {
     trace_id: id,
     service,
@@ -123,6 +123,7 @@ function summaryOf(id: string, trace: Trace, usual: UsualTimes) {
     spans: trace.size,
     error: failed === undefined ? null : `${failed.service}, ${failed.name}: ${failed.error}`,
     finding: text,
+    finding_parts: parts,
     found_in: span.spanId,
     failure: failed && {
       service: failed.details['peer.service'] ?? failed.service,

@@ -2,6 +2,7 @@ import { useRef } from 'preact/hooks'
 import type { TraceJson } from '../../../../server/traces/traces-json.ts'
 import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
+import { findingText } from '../../view/trace-finding.ts'
 import { messages, shellText } from '../language.tsx'
 import { get, Missing } from '../polling/server.ts'
 import { usePolled } from '../polling/use-polled.ts'
@@ -54,7 +55,7 @@ function Trace({ trace }: { readonly trace: TraceJson }) {
   const { traces: names, services } = messages.value
   return (
     <>
-      <p class={`banner ${trace.error === null ? 'neutral' : 'bad'}`}>{trace.finding}</p>
+      <p class={`banner ${trace.error === null ? 'neutral' : 'bad'}`}>{findingText(trace, names)}</p>
       <Facts
         of={[
           [services.service, trace.service],

@@ -1,6 +1,7 @@
 import type { TracesJson } from '../../../../server/traces/traces-json.ts'
 import { formatDuration } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
+import { findingText } from '../../view/trace-finding.ts'
 import { timeOfDay } from '../clock.ts'
 import { messages, shellText } from '../language.tsx'
 import { useRoute } from '../polling/use-polled.ts'
@@ -44,7 +45,7 @@ function TraceList() {
     {
       title: names.matters,
       kind: 'sentence',
-      cell: ({ error, finding }) => <span class={error === null ? '' : 'problem'}>{finding}</span>,
+      cell: (trace) => <span class={trace.error === null ? '' : 'problem'}>{findingText(trace, names)}</span>,
     },
   ]
   return (
