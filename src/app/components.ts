@@ -110,7 +110,9 @@ export class Components {
   }
 
   get reservations(): Reservations {
-    this.#reservations ??= new Reservations(this.context, this.session)
+    this.#reservations ??= new Reservations(this.context, this.session, (name) =>
+      this.service(name, undefined),
+    )
     return this.#reservations
   }
 

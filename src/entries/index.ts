@@ -120,6 +120,7 @@ export type {
   TicketResult,
 } from '../blocks/queue/remote/remote-types.ts'
 export type { BatchHandler, BatchOutcomes, WorkManyOptions } from '../blocks/queue/worker/batch-collector.ts'
+export type { ServiceParticipant } from '../blocks/reservation/address.ts'
 export type { ReserveOptions, Reserving } from '../blocks/reservation/reservations.ts'
 export type {
   ListSagasOptions,

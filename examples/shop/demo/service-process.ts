@@ -22,7 +22,7 @@ const TAIL_LINES = 20
 export class ServiceProcess implements AsyncDisposable {
   readonly name: ServiceName
   state: ProcessState = 'stopped'
-  /** A restart keeps the port, because unfinished reservations are confirmed at the address where they were tried. */
+  /** A restart keeps the port, so callers find it again even while the registry has no majority. */
   url: string
   readonly #options: ServiceProcessOptions
   #child: ChildProcess | undefined

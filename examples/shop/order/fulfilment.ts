@@ -5,6 +5,8 @@ import { KEEP_MS } from '../common/settings.ts'
 import type { Order } from './orders.ts'
 
 const ARCTIC_CIRCLE = 66.56
+/** Any process of the catalogue can confirm or cancel a hold that another has placed. */
+const HOLDS = { service: 'catalogue', path: '/holds' }
 
 const chargePath = ({ customer, id }: Order): string => `/wallets/${customer}/charges/${id}`
 
@@ -30,19 +32,13 @@ export class Fulfilment {
 
   /** Try-confirm-cancel: each line is held, and then all are confirmed, or all are released. */
   async reserveStock({ id, customer, lines }: Order, { token, attempt }: Step): Promise<void> {
-    const instances = await this.#dure.service('catalogue').instances()
-    // A crashed instance stays listed for a few seconds, so the newest is the most likely to be alive.
-    const [instance] = instances.toSorted((a, b) => b.since - a.since)
-    if (instance === undefined) throw new Error('the catalogue service is not running')
-    const url = new URL('/holds', instance.url).href
-
     // An outage cancels a reservation permanently, so each attempt needs a new id.
     await this.#dure.reserve(
       `${id}-${token}-${attempt}`,
       async (parts) => {
         for (const line of lines) {
           try {
-            await parts.try(url, { ...line, customer, order: id }, { timeoutMs: 3_000 })
+            await parts.try(HOLDS, { ...line, customer, order: id }, { timeoutMs: 3_000 })
           } catch (error) {
             const isDeclined = error instanceof DureError && error.code === 'not-acquired'
             throw isDeclined ? new Refusal('sold-out', `${line.sku} is sold out`) : error

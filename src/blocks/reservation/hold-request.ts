@@ -7,8 +7,10 @@ import {
 } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
+import { outsideCall } from '../service/call-context.ts'
 import { networkErrorMessage, wasNotSent } from '../service/network-error.ts'
 import { routeOf } from '../service/route.ts'
+import type { Service } from '../service/service.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
 import { type Retention, retentionHeader } from './retention.ts'
 
@@ -19,7 +21,10 @@ const ACKNOWLEDGEMENT = /^(tried|confirmed|cancelled)$/
 
 export interface HoldRequest {
   readonly phase: Phase
+  /** With `service`, only the path. */
   readonly url: string
+  /** The request goes to any instance of this service. */
+  readonly service: Service | undefined
   readonly body: unknown
   readonly key: string
   readonly retention: Retention | undefined
@@ -27,6 +32,8 @@ export interface HoldRequest {
   /** Called for a failure that proves that the request did not reach the participant's handler. */
   readonly onUnreached?: () => void
 }
+
+type Fetch = NonNullable<BlockRuntime['fetch']>
 
 interface FinalResponse {
   readonly status: number
@@ -41,13 +48,15 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
   if (fetch === undefined) {
     throw new DureError('unsupported', 'this runtime cannot send HTTP requests: provide a `fetch` function')
   }
-  const { url, body, onUnreached } = request
-  const { hostname, pathname } = new URL(url)
-  const descriptor = requestSpan('CLIENT', 'POST', routeOf('POST', pathname), { 'server.address': hostname })
-  const sent = inSpan({}, descriptor, (span) => post(fetch, request, span))
+  const { service, body, onUnreached } = request
+  const url = describeParticipant(request)
+  // A call to a service records its own span.
+  const sent = service ? post(fetch, request, undefined) : postInSpan(fetch, request)
   const { status, text, location, isPage } = await sent.catch((cause: unknown) => {
-    if (wasNotSent(cause)) onUnreached?.()
-    throw new DureError('unavailable', `${url} did not respond: ${networkErrorMessage(cause)}`, { cause })
+    const isOurs = cause instanceof DureError
+    if (isOurs ? cause.outcome === 'failed' : wasNotSent(cause)) onUnreached?.()
+    const reason = isOurs ? cause.message : networkErrorMessage(cause)
+    throw new DureError('unavailable', `${url} did not respond: ${reason}`, { cause })
   })
   // A 200 may come from a catch-all route or a maintenance page, and after a redirect from a sign-in page.
   if (status < 300 && (location === undefined ? !isPage : ACKNOWLEDGEMENT.test(text))) return
@@ -62,9 +71,18 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
   throw new DureError('not-acquired', found + advice)
 }
 
+export const describeParticipant = ({ url, service }: HoldRequest): string =>
+  service ? `${url} of the service ${service.name}` : url
+
+function postInSpan(fetch: Fetch, request: HoldRequest): Promise<FinalResponse> {
+  const { hostname, pathname } = new URL(request.url)
+  const descriptor = requestSpan('CLIENT', 'POST', routeOf('POST', pathname), { 'server.address': hostname })
+  return inSpan({}, descriptor, (span) => post(fetch, request, span))
+}
+
 async function post(
-  fetch: NonNullable<BlockRuntime['fetch']>,
-  { phase, url, body = null, key, retention, timeoutMs }: HoldRequest,
+  fetch: Fetch,
+  { phase, url, service, body = null, key, retention, timeoutMs }: HoldRequest,
   span: OptionalSpan,
 ): Promise<FinalResponse> {
   // Express rejects the body `null`, and Fastify rejects a content type without a body.
@@ -84,11 +102,14 @@ async function post(
   }
   let location: string | undefined
   for (let redirects = 0; ; redirects++) {
-    const response = await suppressInstrumentation(span, () => fetch(location ?? url, init, timeoutMs))
+    // An enclosing request must not lend its idempotency key: a replayed response would belong to another hold.
+    const response = await (service && location === undefined
+      ? outsideCall(() => service.fetch(url, { ...init, timeoutMs }))
+      : suppressInstrumentation(span, () => fetch(location ?? url, init, timeoutMs)))
     const { status } = response
     const text = (await response.text()).slice(0, 500)
     const next = status >= 300 ? response.headers.get('location') : null
-    if (next !== null) location = new URL(next, location ?? url).href
+    if (next !== null) location = new URL(next, location ?? (service ? response.url : url)).href
     // Only these two redirects keep the method and the body.
     if ((status === 307 || status === 308) && redirects < REDIRECTS_MAX) continue
     recordStatus(span, status, 400)

@@ -21,8 +21,9 @@ import type { Step, Steps } from '../saga/steps.ts'
 import { fitKey } from '../saga/storage/saga-rows.ts'
 import { sendMessage } from '../saga/storage/update-saga.ts'
 import { withUnknownOutcome } from '../service/network-error.ts'
-import { describedUrl } from '../service/service-rows.ts'
-import { type HoldRequest, requestHold } from './hold-request.ts'
+import type { Service } from '../service/service.ts'
+import { type Address, addressOf, type ServiceParticipant } from './address.ts'
+import { describeParticipant, type HoldRequest, requestHold } from './hold-request.ts'
 import { type Retention, retentionOf } from './retention.ts'
 import { Tries, type TryChain } from './tries.ts'
 
@@ -60,13 +61,20 @@ interface Terms {
 /** The argument of the function that is passed to `dure.reserve`. */
 export interface Reserving {
   /**
-   * Asks a participant to place a hold: the try phase of try-confirm-cancel. `body` is sent as JSON. Transient
-   * failures are retried for `timeoutMs`: by default until the reservation times out, or for a tenth of its timeout if
-   * `.catch` is attached. A failure that the function does not handle cancels the reservation, even if it is not awaited.
+   * Asks a participant to place a hold: the try phase of try-confirm-cancel. Name the participant by a URL that
+   * outlives its processes, or as `{ service, path }`. `body` is sent as JSON.
+   *
+   * Transient failures are retried for `timeoutMs`: by default until the reservation times out, or for a tenth of its
+   * timeout if `.catch` is attached. A failure that the function does not handle cancels the reservation, even if it
+   * is not awaited.
    *
    * Errors: `not-acquired` when the participant declines; `unavailable` when it does not respond in time.
    */
-  try(url: string, body?: unknown, options?: Pick<CallOptions, 'timeoutMs'>): Promise<void>
+  try(
+    participant: string | ServiceParticipant,
+    body?: unknown,
+    options?: Pick<CallOptions, 'timeoutMs'>,
+  ): Promise<void>
 }
 
 /**
@@ -75,8 +83,7 @@ export interface Reserving {
  */
 type Place = number | string
 
-interface Branch {
-  readonly url: string
+interface Branch extends Address {
   readonly body?: unknown
   /** Sent explicitly, because messages can reach the coordinating saga out of order. */
   readonly place?: Place
@@ -113,12 +120,14 @@ type CoordinatorMessage = Branch | Decision
 export class Reservations {
   readonly #context: BlockContext
   readonly #saga: Saga<Terms, 'cancel' | 'confirm'>
-  /** The number of retries in flight, by URL. */
+  readonly #serviceOf: (name: string) => Service
+  /** The number of retries in flight, by participant. */
   readonly #retries = new Map<string, number>()
   #worker: AsyncDisposable | undefined
 
-  constructor(context: BlockContext, session: ClaimSession) {
+  constructor(context: BlockContext, session: ClaimSession, serviceOf: (name: string) => Service) {
     this.#context = context
+    this.#serviceOf = serviceOf
     this.#saga = new Saga(context, session, SAGA, (steps, terms) => this.#coordinate(steps, terms))
   }
 
@@ -185,18 +194,18 @@ export class Reservations {
     const identity = this.#context.runtime.random.id()
     const caughtTryMs = (untilMs - this.#nowMs()) * CAUGHT_TRY_SHARE
     const request = async (
-      url: string,
+      participant: string | ServiceParticipant,
       payload: unknown,
       options: Pick<CallOptions, 'timeoutMs'>,
       chain: TryChain,
     ): Promise<void> => {
-      checkUrl(url)
+      const address = addressOf(participant)
       checkOptionNames(this.#context, options, { call: 'parts.try', names: { timeoutMs: true } })
       validateCallOptions(options)
       const { timeoutMs } = options
       const place = `${sends.length + 1}.${identity}`
       const branch: Branch = {
-        url,
+        ...address,
         place,
         ...(payload !== undefined && { body: JSON.parse(toJson(payload)) as unknown }),
       }
@@ -215,7 +224,7 @@ export class Reservations {
       const startMs = this.#nowMs()
       possibleHolds++
       await this.#try(
-        { url, body: branch.body, key: holdKey(run.id, place), retention },
+        { ...this.#resolve(address), body: branch.body, key: holdKey(run.id, place), retention },
         {
           untilMs,
           // A hung participant must leave time for its alternative.
@@ -244,9 +253,9 @@ export class Reservations {
         `${where}: its decision may not be stored, in which case it is cancelled at its timeout: ${errorText(err)}`,
       )
     const parts: Reserving = {
-      try(url, payload, options = {}) {
+      try(participant, payload, options = {}) {
         const chain = { hasCatch: false }
-        const tried = request(url, payload, options, chain)
+        const tried = request(participant, payload, options, chain)
         // Log a failed try here, because an alternative would hide it.
         tried.catch(logFailedTry)
         return tries.watch(tried, chain)
@@ -335,7 +344,7 @@ export class Reservations {
   }
 
   async #try(
-    hold: Pick<HoldRequest, 'url' | 'body' | 'key' | 'retention'>,
+    hold: Pick<HoldRequest, 'url' | 'service' | 'body' | 'key' | 'retention'>,
     { untilMs, tryUntilMs, givesUp, onUnreached }: TryRetries,
   ): Promise<void> {
     const { runtime } = this.#context
@@ -384,13 +393,13 @@ export class Reservations {
     const { decision, taken, unreached } = decided
     const inOrder = [...parts].sort(([left], [right]) => Number(left) - Number(right))
     await Promise.all(
-      inOrder.map(([place, { url, body }]) => {
+      inOrder.map(([place, branch]) => {
         const isConfirmed = decision === 'confirm' && (taken?.includes(place) ?? true)
         const phase = isConfirmed ? 'confirm' : 'cancel'
         const request: HoldRequest = {
           phase,
-          url,
-          body,
+          ...this.#resolve(branch),
+          body: branch.body,
           key: holdKey(steps.id, place),
           retention,
           timeoutMs: REQUEST_TIMEOUT_MS,
@@ -410,7 +419,7 @@ export class Reservations {
   }
 
   async #resend(request: HoldRequest): Promise<void> {
-    const { url } = request
+    const url = describeParticipant(request)
     const count = this.#retries.get(url) ?? 0
     if (count >= RETRIES_MAX)
       throw new DureError('unavailable', `${url} has not responded to ${count} earlier requests`)
@@ -423,6 +432,10 @@ export class Reservations {
     }
   }
 
+  #resolve({ url, service }: Address): Pick<HoldRequest, 'url' | 'service'> {
+    return { url, service: service === undefined ? undefined : this.#serviceOf(service) }
+  }
+
   #nowMs(): number {
     return this.#context.runtime.clock.wallMs()
   }
@@ -432,12 +445,3 @@ const holdKey = (id: string, place: Place): string => fitKey(`${id}/${place}`)
 
 const alreadyDecided = (id: string): DureError =>
   new DureError('timeout', `the reservation ${id} is already decided, so it accepts no further try`)
-
-function checkUrl(url: string): void {
-  const parsed = typeof url === 'string' && URL.canParse(url) ? new URL(url) : undefined
-  if (parsed && /^https?:$/.test(parsed.protocol) && !parsed.username && !parsed.password) return
-  refuseArgument(
-    `the URL of the participant is ${describedUrl(url)}`,
-    'use a URL that begins with http:// or https://, without credentials',
-  )
-}

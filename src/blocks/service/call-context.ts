@@ -15,7 +15,7 @@ export interface CurrentCall {
   readonly idempotencyKey: string | undefined
 }
 
-const contexts = new AsyncLocalStorage<CallContext>()
+const contexts = new AsyncLocalStorage<CallContext | undefined>()
 
 /**
  * Returns the context of the guarded function or the incoming request that is running, or undefined outside of one.
@@ -28,6 +28,9 @@ const contexts = new AsyncLocalStorage<CallContext>()
 export const currentCall = (): CurrentCall | undefined => contexts.getStore()
 
 export const currentContext = (): CallContext | undefined => contexts.getStore()
+
+/** Runs a function without the deadline and the idempotency key of the current call. */
+export const outsideCall = <Result>(run: () => Result): Result => contexts.run(undefined, run)
 
 /** A call that has spent more than this fraction of its time in a queue is no fair test of the dependency. */
 const QUEUED_FRACTION_MAX = 0.1

@@ -5,6 +5,7 @@ import { type HoldResponse, holdHandler, holdHeaders } from '../../../blocks/res
 import { Reservations, type Reserving } from '../../../blocks/reservation/reservations.ts'
 import { listSagas } from '../../../blocks/saga/inspect.ts'
 import { readEnd, rowKey } from '../../../blocks/saga/storage/saga-rows.ts'
+import { Service } from '../../../blocks/service/service.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -67,7 +68,11 @@ export class ReservingProcess {
     this.#place = place
     this.#http = http
     this.#session = new ClaimSession(context)
-    this.#reservations = new Reservations({ ...context, runtime }, this.#session)
+    this.#reservations = new Reservations(
+      { ...context, runtime },
+      this.#session,
+      (name) => new Service({ ...context, runtime }, this.#session, name),
+    )
     this.#stories = new Keyspace(context.store, `${place}holds`)
     this.#served = this.#services()
     http.serve(this.#served)
