@@ -345,8 +345,12 @@ export class ClientStore implements KeyValueStore {
    * Whether a retry may succeed: a node refused the keys, and the partition maps have changed since the
    * request.
    */
-  async #mayHelp(error: unknown, revision: number, options: CallOptions = {}): Promise<boolean> {
-    return isRefusal(error) && (await this.#maps.grewSince(revision, options))
+  async #mayHelp(error: unknown, revision: number, options: ReadOptions = {}): Promise<boolean> {
+    if (!isRefusal(error)) return false
+    // An eventual read needs no majority, even if it is the first call of its client.
+    const isFirstEventual = revision === 0 && options.consistency === 'eventual'
+    if (isFirstEventual && (await this.#maps.fillFromAnyNode(options))) return true
+    return this.#maps.grewSince(revision, options)
   }
 
   /**

@@ -1,7 +1,9 @@
 import { testCluster } from 'dure/testing'
 import { expect, test } from 'vitest'
+import { catalogueService } from '../../../examples/shop/catalogue/catalogue-service.ts'
 import { type ProductSearch, Products } from '../../../examples/shop/catalogue/products.ts'
 import { productEvents } from '../../../examples/shop/common/contract.ts'
+import { jsonClient } from '../../../examples/shop/common/json-client.ts'
 import { Customers } from '../../../examples/shop/user/customers.ts'
 
 test('each change of a product has its event, and a search shows the cheapest first', async ({
@@ -41,4 +43,19 @@ test('only one of several concurrent sign-ups gets an address, and a search find
   expect(outcomes.toSorted()).toEqual(['conflict', 'conflict', 'saved'])
   const name = ids[outcomes.indexOf('saved')]
   expect(await customers.list()).toMatchObject({ entries: [{ value: { name } }], missing: [] })
+})
+
+test('a catalogue that starts while no side has a majority finds the products', async ({ onTestFailed }) => {
+  await using cluster = await testCluster({ nodes: 5, simulated: true, seed: 1, onTestFailed })
+  const before = await Products.open(await cluster.open())
+  const skus = ['books/1', 'music/2', 'tea/3', 'toys/4']
+  for (const [i, sku] of skus.entries())
+    await before.save(sku, { name: { en: 'Phone', ko: '전화기' }, price: 1 + i, shelfSize: 1 })
+  await cluster.sleep(1_000)
+  await cluster.partition([[1, 2], [3, 4], [5]])
+  await cluster.sleep(5_000)
+
+  const { app } = await catalogueService(await cluster.open())
+  const page = await jsonClient(app.request)('GET', '/products')
+  expect(page).toMatchObject({ products: skus.map((sku) => ({ sku })), missing: [] })
 })

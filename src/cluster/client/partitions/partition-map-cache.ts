@@ -1,7 +1,12 @@
 import { smallCopy, text } from '../../../foundation/bytes.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import { keyspaceOfPartitionMap, partitionsKey } from '../../../ports/cluster/split-settings.ts'
-import type { CallOptions, KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  KeyRange,
+  KeyValueStore,
+  RangeOptions,
+} from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import {
@@ -63,7 +68,16 @@ export class PartitionMapCache {
     return revision !== this.#revision
   }
 
-  async #ask(options: CallOptions): Promise<void> {
+  /**
+   * Fills an empty cache from any node, and returns whether it has maps now. This needs no majority. The maps may be
+   * stale, like those of any cache, so they never replace others.
+   */
+  async fillFromAnyNode({ signal, timeoutMs }: CallOptions): Promise<boolean> {
+    await this.#ask({ signal, timeoutMs, consistency: 'eventual' })
+    return this.#revision > 0
+  }
+
+  async #ask(options: RangeOptions): Promise<void> {
     const found = new Map<string, PartitionMap>()
     const versions = new Map<string, Version>()
     let encodedMaps = ''
@@ -75,6 +89,7 @@ export class PartitionMapCache {
       encodedMaps += `${keyspace} ${text(value)}\n`
     }
     if (encodedMaps === this.#encodedMaps) return
+    if (options.consistency === 'eventual' && this.#revision > 0) return
     this.#encodedMaps = encodedMaps
     this.#maps = found
     this.#versions = versions

@@ -72,8 +72,20 @@ export class GroupTransport implements Transport, Requester {
       if (holder !== undefined) return connections.request(this, holder, request, timeoutMs, endsPage)
     }
     const isRouted = route !== undefined && replicas.request(this, route, request, timeoutMs, done)
-    if (!isRouted) connections.request(this, this.#currentEndpoint, request, timeoutMs, done)
+    if (!isRouted) this.#requestCurrent(request, timeoutMs, done)
     this.#findLeaderWhenDue()
+  }
+
+  #requestCurrent(request: Request, timeoutMs: number, done: (response: Response) => void): void {
+    const { connections } = this.#dependencies
+    const at = this.#currentEndpoint
+    if (request.kind !== 'get' || (request.requirements?.after ?? 0) === 0)
+      return connections.request(this, at, request, timeoutMs, done)
+    connections.request(this, at, request, timeoutMs, (response) => {
+      // The session's write may be on the other side of a network partition, which this client can still reach.
+      if (response.status === 'error' && response.code === 'unavailable') this.#switchToNext(at)
+      done(response)
+    })
   }
 
   /** Opens the watch on one node, and uses another node after a failure. Followers also serve watches. */
