@@ -6,3 +6,6 @@ export const UNTIL_DONE = {
   attempts: Number.MAX_SAFE_INTEGER,
   backoffMs: (attempt: number): number => Math.min(250 * 2 ** attempt, 5_000),
 } as const
+
+/** Carries a visitor's session token, with which the visitor reads their own writes. */
+export const SESSION_HEADER = 'dure-session'

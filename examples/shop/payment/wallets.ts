@@ -13,7 +13,8 @@ export type WalletEvent =
 export interface Wallet {
   isOpen: boolean
   balance: number
-  readonly deposits: Set<string>
+  /** The coins of each deposit. */
+  readonly deposits: Map<string, number>
   /** The coins paid for each order, after refunds. */
   readonly paid: Map<string, number>
 }
@@ -32,7 +33,7 @@ function changeOf(event: WalletEvent): number {
 function evolve(wallet: Wallet, event: WalletEvent): Wallet {
   wallet.isOpen = event.type !== 'closed'
   wallet.balance += changeOf(event)
-  if ('deposit' in event) wallet.deposits.add(event.deposit)
+  if ('deposit' in event) wallet.deposits.set(event.deposit, event.coins)
   if ('order' in event) wallet.paid.set(event.order, (wallet.paid.get(event.order) ?? 0) - changeOf(event))
   return wallet
 }
@@ -44,7 +45,7 @@ export class Wallets {
 
   constructor(dure: Dure) {
     this.streams = dure.eventStore<Wallet, WalletEvent>('shop-wallets', {
-      initial: { isOpen: false, balance: 0, deposits: new Set(), paid: new Map() },
+      initial: { isOpen: false, balance: 0, deposits: new Map(), paid: new Map() },
       evolve,
     })
     this.balances = dure.projection<WalletEvent, Balance>('shop-balances', {
@@ -65,9 +66,11 @@ export class Wallets {
   }
 
   deposit(customer: string, deposit: string, coins: number): Promise<number> {
-    return this.#change(customer, ({ deposits }) =>
-      deposits.has(deposit) ? [] : [{ type: 'deposited', deposit, coins }],
-    )
+    return this.#change(customer, ({ deposits }) => {
+      if (deposits.get(deposit) === coins) return []
+      if (deposits.has(deposit)) throw new Refusal('conflict', `the deposit ${deposit} had another amount`)
+      return [{ type: 'deposited', deposit, coins }]
+    })
   }
 
   charge(customer: string, order: string, coins: number): Promise<number> {

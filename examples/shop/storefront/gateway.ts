@@ -4,6 +4,7 @@ import type { Audit } from '../audit/audit.ts'
 import { limitBody, newApp } from '../common/http.ts'
 import type { Method } from '../common/json-client.ts'
 import type { ServiceName } from '../common/service.ts'
+import { SESSION_HEADER } from '../common/settings.ts'
 import type { Order } from '../order/orders.ts'
 
 const TIMEOUT_MS = 3_000
@@ -25,6 +26,9 @@ const routes: readonly (readonly [Method, string, ServiceName])[] = [
   ['PUT', '/wallets/:customer/deposits/:id', 'payment'],
 ]
 
+const forwarded = (headers: Headers): Headers =>
+  new Headers([...headers].filter(([name]) => name === 'content-type' || name === SESSION_HEADER))
+
 /** The customers' API. It finds each service by name. A real shop would authenticate its customers here. */
 export function gateway(dure: Dure, audit: Audit): Hono {
   const app = newApp()
@@ -41,10 +45,13 @@ export function gateway(dure: Dure, audit: Audit): Hono {
   async function forward(c: Context, method: Method, service: ServiceName): Promise<Response> {
     const { pathname, search } = new URL(c.req.url)
     const body = method === 'PUT' ? await c.req.text() : null
-    const response = await dure
-      .service(service)
-      .fetch(pathname + search, { method, body, timeoutMs: TIMEOUT_MS })
-    const headers = { 'content-type': response.headers.get('content-type') ?? 'text/plain' }
+    const response = await dure.service(service).fetch(pathname + search, {
+      method,
+      body,
+      headers: forwarded(c.req.raw.headers),
+      timeoutMs: TIMEOUT_MS,
+    })
+    const headers = forwarded(response.headers)
     return new Response(await response.text(), { status: response.status, headers })
   }
 

@@ -1,9 +1,11 @@
 import type { Dure } from 'dure'
+import type { Context } from 'hono'
 import { z } from 'zod'
 import { Lines } from '../common/contract.ts'
 import { bodyOf, idOf, newApp } from '../common/http.ts'
 import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
+import { SESSION_HEADER } from '../common/settings.ts'
 import { Carts } from './carts.ts'
 import { Customers, Profile } from './customers.ts'
 import { mailWorkers } from './mails.ts'
@@ -42,11 +44,17 @@ export async function userService(dure: Dure): Promise<Service> {
     return c.json({})
   })
 
-  app.get('/carts/:customer', async (c) => c.json(await carts.get(idOf(c, 'customer'))))
+  const sessionOf = (c: Context) => dure.session(c.req.header(SESSION_HEADER))
+
+  app.get('/carts/:customer', async (c) =>
+    c.json(await carts.get(idOf(c, 'customer'), { session: sessionOf(c) })),
+  )
 
   app.put('/carts/:customer', async (c) => {
     const lines = await bodyOf(c, Lines)
-    await carts.save(idOf(c, 'customer'), lines)
+    const session = sessionOf(c)
+    await carts.save(idOf(c, 'customer'), lines, { session })
+    c.header(SESSION_HEADER, session.token)
     return c.json(lines)
   })
 

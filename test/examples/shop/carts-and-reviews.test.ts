@@ -1,6 +1,7 @@
 import { testCluster } from 'dure/testing'
 import { expect, test, vi } from 'vitest'
 import { jsonClient } from '../../../examples/shop/common/json-client.ts'
+import { SESSION_HEADER } from '../../../examples/shop/common/settings.ts'
 import { Carts } from '../../../examples/shop/user/carts.ts'
 import { Reviews } from '../../../examples/shop/user/reviews.ts'
 import { userService } from '../../../examples/shop/user/user-service.ts'
@@ -121,3 +122,20 @@ test.for([3, 5])(
     expect(await carts.get('ann')).toEqual(cartOf(2))
   },
 )
+
+test('a visitor reads their own cart while no side has a majority', async ({ onTestFailed }) => {
+  await using cluster = await testCluster({ nodes: 5, simulated: true, seed: 1, onTestFailed })
+  const dure = await cluster.open()
+  const { app } = await userService(dure)
+  await cluster.sleep(1_000)
+  await cluster.partition([[1, 2], [3, 4], [5]])
+  const headers = { [SESSION_HEADER]: '' }
+  for (let count = 1; count <= 20; count++) {
+    const body = JSON.stringify(cartOf(count))
+    const saved = await app.request('/carts/ann', { method: 'PUT', body, headers })
+    headers[SESSION_HEADER] = saved.headers.get(SESSION_HEADER)!
+    // The client moves from node to node while this call searches for a leader.
+    await expect(dure.keyspace('other').get('key', { timeoutMs: 700 })).rejects.toThrow()
+    expect(await (await app.request('/carts/ann', { headers })).json()).toEqual(cartOf(count))
+  }
+})

@@ -70,6 +70,13 @@ test('a charge or a hold that arrives after its compensation is refused', async 
   await expect(shop.dure.transact((tx) => stock.hold(tx, line, 'late'))).rejects.toThrow('is cancelled')
 })
 
+test('a repeated deposit counts once, and its id is refused with another amount', async () => {
+  await using shop = await testShop()
+  const deposit = (coins: number) => shop.api('PUT', '/wallets/alice/deposits/d-1', { coins })
+  for (const _ of [1, 2]) expect(await deposit(50)).toEqual({ balance: WELCOME_GIFT + 50 })
+  await expect(deposit(60)).rejects.toThrow('the deposit d-1 had another amount')
+})
+
 test('an order goes to an imported city', async () => {
   await using shop = await testShop()
   const key = 'KR/Jeju City/33.50972,126.52194'

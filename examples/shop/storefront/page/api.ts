@@ -1,4 +1,5 @@
 import { type Signal, signal } from '@preact/signals'
+import { SESSION_HEADER } from '../../common/settings.ts'
 import type { PageSettings } from '../page-routes.ts'
 
 export const settings: PageSettings = JSON.parse(document.body.dataset.settings!)
@@ -12,9 +13,10 @@ export async function call<Body>(method: string, path: string, body?: unknown): 
   const response = await fetch(path, {
     method,
     body: body === undefined ? null : JSON.stringify(body),
-    headers: { 'x-shop-token': settings.token ?? '' },
+    headers: { 'x-shop-token': settings.token ?? '', [SESSION_HEADER]: localStorage.session ?? '' },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   })
+  if (response.headers.has(SESSION_HEADER)) localStorage.session = response.headers.get(SESSION_HEADER)
   if (response.ok) return response.json()
   const isJson = response.headers.get('content-type')?.includes('json')
   const message: string = isJson ? (await response.json()).message : await response.text()

@@ -11,6 +11,16 @@ const SHOWN = 4
 const query = signal('')
 const found = poll(() => call<Review[]>('GET', `/reviews?${new URLSearchParams({ q: query.value })}`), 4_000)
 
+/** The replica that serves the list may not have the visitor's reviews yet, so the page adds them. */
+const posted = signal<readonly Review[]>([])
+
+function shownReviews(): readonly Review[] | undefined {
+  if (query.value !== '') return found.data.value
+  const all = [...posted.value, ...(found.data.value ?? [])]
+  const distinct = [...new Map(all.map((review) => [review.id, review])).values()]
+  return distinct.sort((a, b) => b.writtenAtMs - a.writtenAtMs).slice(0, SHOWN)
+}
+
 function search(words: string): void {
   query.value = words
   void found.refresh()
@@ -20,12 +30,14 @@ export function Reviews(): VNode {
   const { reviews: words, stale } = text.value
   const action = useAction()
   const isPosted = useSignal(false)
+  const shown = shownReviews()
 
   function post(event: SubmitEvent): void {
     event.preventDefault()
     const form = event.currentTarget as HTMLFormElement
     void action.run(async () => {
-      await createOnce('/reviews', 'r', Object.fromEntries(new FormData(form)))
+      const review = await createOnce<Review>('/reviews', 'r', Object.fromEntries(new FormData(form)))
+      posted.value = [review, ...posted.value]
       form.reset()
       isPosted.value = true
       await found.refresh()
@@ -45,14 +57,14 @@ export function Reviews(): VNode {
         />
       </div>
       <ul class="rows">
-        {found.data.value?.slice(0, query.value === '' ? SHOWN : undefined).map((review) => (
+        {shown?.map((review) => (
           <li key={review.id}>
             <span>{review.text}</span>
             <small>{nameOf(review.sku)}</small>
           </li>
         ))}
       </ul>
-      {found.data.value?.length === 0 && <p class="quiet">{words.none}</p>}
+      {found.data.value && shown?.length === 0 && <p class="quiet">{words.none}</p>}
       <form class="form" onSubmit={post} onInput={() => (isPosted.value = false)}>
         <select name="sku" required aria-label={words.product}>
           {Array.from(knownProducts.value.keys(), (sku) => (

@@ -53,11 +53,16 @@ export function changeCart(sku: string, change: number): void {
  * Creates a resource under a new id. The id is kept until the shop confirms the request, so pressing the button again
  * after a timeout, or after a reload, cannot create a second one.
  */
-export async function createOnce(collection: string, prefix: string, body: object): Promise<void> {
+export async function createOnce<Created>(
+  collection: string,
+  prefix: string,
+  body: object,
+): Promise<Created> {
   const request = `${collection} ${JSON.stringify(body)}`
   const id: string = (sessionStorage[request] ??= newId(prefix))
-  await call('PUT', `${collection}/${id}`, body)
+  const created = await call<Created>('PUT', `${collection}/${id}`, body)
   sessionStorage.removeItem(request)
+  return created
 }
 
 export async function placeOrder(city: string): Promise<void> {
