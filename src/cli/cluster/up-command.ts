@@ -40,7 +40,7 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { startWithFirstUser } from '../user/first-user.ts'
 import { requireFreePorts } from './free-ports.ts'
-import { runBesideCluster } from './up-program.ts'
+import { type RunningProgram, startBesideCluster } from './up-program.ts'
 
 interface UpOptions {
   readonly nodes?: number
@@ -161,6 +161,7 @@ async function run(
     }
   }
   let isUp = false
+  let program: RunningProgram | undefined
   const supervisor = new Supervisor({
     directory,
     nodes: nodes.map(({ node }) => node),
@@ -173,6 +174,7 @@ async function run(
       void dashboard.close()
       void openDashboard()
     },
+    beforeStop: async () => program?.stop(),
     onEvent: (event) => {
       if (event.event === 'ready' && !file.initialized.includes(event.node)) {
         file = { ...file, initialized: [...file.initialized, event.node].toSorted((a, b) => a - b) }
@@ -194,13 +196,17 @@ async function run(
     if (own.import !== undefined) await importOnce(context, nodes, own.import, own.key!, options)
     if (!interrupted.aborted) showWhatNext(context, nodes, own, options)
     const stopping = Promise.race([untilAborted(interrupted), supervisor.stoppedByCommand])
-    if (own.program.length > 0 && !interrupted.aborted) {
-      const cluster = { directory, basePort: file.basePort, nodes, dashboardPort: dashboard?.port, stopping }
-      await runBesideCluster(context, own.program, cluster)
+    if (own.program.length > 0 && !interrupted.aborted && !supervisor.isStopping) {
+      const cluster = { directory, basePort: file.basePort, nodes, dashboardPort: dashboard?.port }
+      program = startBesideCluster(context, own.program, cluster)
+      await Promise.race([program.exited, stopping])
     }
     await stopping
   } finally {
+    // The terminal or the reader of a pipe may be gone. A message that cannot be shown must not abort the shutdown.
+    context.shell.stderr.on('error', () => {})
     if (isUp) say(context, `\n${stderr('quiet', 'stopping …')}`)
+    await program?.stop()
     await dashboard?.close()
     await supervisor.stop()
     if (isUp) say(context, stderr('quiet', 'stopped'))

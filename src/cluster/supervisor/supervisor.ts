@@ -14,6 +14,8 @@ export interface SupervisorOptions {
   readonly onEvent: (event: SupervisorEvent) => void
   /** Called before an added node is started, and after a removed node has exited. */
   readonly onMembers?: (nodes: readonly number[]) => void
+  /** Awaited by every call of `stop`, while the nodes still serve their clients. */
+  readonly beforeStop?: () => Promise<void>
 }
 
 export type SupervisorEvent =
@@ -65,6 +67,10 @@ export class Supervisor {
     return [...this.#processes.values()].map(({ info }) => info)
   }
 
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
   /** Starts all nodes and listens for the CLI. If one cannot start, none is left running. */
   async start(): Promise<void> {
     const { directory } = this.#options
@@ -81,6 +87,7 @@ export class Supervisor {
   /** Stops all nodes gracefully. */
   async stop(): Promise<void> {
     this.#isStopping = true
+    await this.#options.beforeStop?.()
     await Promise.all([...this.#processes.values()].map((node) => node.stop(STOP_TIMEOUT_MS)))
     this.#closeControl()
   }
