@@ -1,4 +1,4 @@
-import { type Dure, type Logger, type OpenOptions, open } from 'dure'
+import { type Dure, DureError, type Logger, type OpenOptions, open } from 'dure'
 
 export interface StoreOptions {
   /** The addresses of a cluster, or one PostgreSQL URL. */
@@ -9,6 +9,7 @@ export interface StoreOptions {
 
 /** Half of the default, so that the work of a killed service is taken over while you watch. */
 const LIVENESS_TIMEOUT_MS = 5_000
+const REPLICAS_MAX = 5
 
 export const isPostgresUrl = (address = ''): boolean => /^postgres(ql)?:/.test(address)
 
@@ -38,5 +39,13 @@ export async function createPartitioned(dure: Dure, name: string, partitions: nu
 
 /** Lets each of up to five nodes read and write a keyspace on its own. On PostgreSQL it stays ordinary. */
 export async function createLeaderless(dure: Dure, name: string): Promise<void> {
-  if (dure.store.guarantees.leaderless) await dure.createKeyspace(name, { copies: 5, write: 1, read: 1 })
+  if (!dure.store.guarantees.leaderless) return
+  // A keyspace with more replicas than the cluster has nodes would always be under-replicated.
+  const copies = Math.min((await dure.store.replicas?.(name)) ?? REPLICAS_MAX, REPLICAS_MAX)
+  try {
+    await dure.createKeyspace(name, { copies, write: 1, read: 1 })
+  } catch (error) {
+    // The keyspace exists from a time when the cluster had another size, and keeps its number of replicas.
+    if (!(error instanceof DureError && error.message.includes('created with other settings'))) throw error
+  }
 }

@@ -26,6 +26,7 @@ export class LocalCluster {
   readonly directory: string
   /** HTTP addresses by node id. */
   #addresses: ReadonlyMap<number, string>
+  /** The position of the node that receives spans first. */
   #collector = 0
 
   /** `nodes` has the form `1=127.0.0.1:8080,2=127.0.0.1:8081`. */
@@ -47,21 +48,31 @@ export class LocalCluster {
     }
   }
 
-  /** Forwards spans as a load balancer would: after a failure, the sender's retry goes to the next node. */
+  /**
+   * Forwards spans as a load balancer would: if a node is unavailable, the next one gets them. The sender sees an error
+   * only if a node rejects the spans, or if no node is available.
+   */
   async forwardSpans(body: ArrayBuffer, type: string): Promise<Response> {
-    const collector = this.#collector
-    const address = [...this.#addresses.values()][collector % this.#addresses.size]
-    try {
-      const response = await request(`${address}/v1/traces`, {
-        method: 'POST',
-        body,
-        headers: { 'content-type': type },
-      })
-      return new Response(await response.arrayBuffer(), { status: response.status })
-    } catch (error) {
-      this.#collector = collector + 1
-      return new Response(`${address} did not respond: ${error}`, { status: 503 })
+    const addresses = [...this.#addresses.values()]
+    const first = this.#collector
+    const failures: string[] = []
+    for (let attempt = first; attempt < first + addresses.length; attempt++) {
+      this.#collector = attempt % addresses.length
+      const address = addresses[this.#collector]
+      try {
+        const response = await request(`${address}/v1/traces`, {
+          method: 'POST',
+          body,
+          headers: { 'content-type': type },
+        })
+        if (response.status !== 503)
+          return new Response(await response.arrayBuffer(), { status: response.status })
+        failures.push(`${address} is unavailable: ${await response.text()}`)
+      } catch (error) {
+        failures.push(`${address} did not respond: ${error}`)
+      }
     }
+    return new Response(failures.join('\n'), { status: 503 })
   }
 
   async #node(id: number, address: string): Promise<NodeView> {

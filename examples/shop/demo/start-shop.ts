@@ -67,7 +67,8 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   const args = store.connect.map((address) => `--connect=${address}`)
   for (const broker of store.kafka ?? []) args.push(`--kafka=${broker}`)
   if (hasTraces) {
-    sendTraces({ service: 'storefront', url: `${url}/demo/v1/traces` })
+    // Sends its last spans after the services have stopped, and before the server that forwards them closes.
+    cleanup.use(sendTraces({ service: 'storefront', url: `${url}/demo/v1/traces` }))
     args.push(`--traces=${url}/demo/v1/traces`)
   }
   for (const [i, name] of serviceNames.entries())
