@@ -8,13 +8,20 @@ const HELP = `npm start runs dure up with the example shop. Besides the options 
   --idle             run only the cluster, without the shop
   --postgres [url]   run the shop on PostgreSQL instead of a cluster (default: a temporary server)
   --kafka [brokers]  keep the shop's topics in Kafka (default: a broker from KAFKA_HOME)
+
+With --postgres there is no cluster, so only --base-port, --read-only and --kafka apply,
+and --port <port> sets the port of the shop's page.
 `
 
 const SHOP = join(root, 'examples/shop/main.ts')
+const POSTGRES_FLAGS = ['--base-port', '--port', '--read-only', '--kafka']
+const EXIT_USAGE = 64
 const flags = process.argv.slice(2)
-if (flags.includes('--help') || flags.includes('-h')) console.log(HELP)
 
-if (flags.includes('--idle')) {
+if (flags.includes('--help') || flags.includes('-h')) {
+  console.log(HELP)
+  await up('data/local', ['--help'])
+} else if (flags.includes('--idle')) {
   await up(
     'data/local',
     flags.filter((flag) => flag !== '--idle'),
@@ -22,8 +29,10 @@ if (flags.includes('--idle')) {
 } else {
   const postgres = takeFlag('--postgres')
   const kafka = takeFlag('--kafka')
-  if (postgres.length > 0) await run(SHOP, ['--live', ...postgres, ...kafka, ...flags])
-  else {
+  if (postgres.length > 0) {
+    requirePostgresFlags()
+    await run(SHOP, ['--live', ...postgres, ...kafka, ...flags])
+  } else {
     const shop = [SHOP, '--live', ...kafka, ...flags.filter((flag) => flag === '--read-only')]
     // The offsets of a consumer group belong either to the store or to Kafka, so each has its own cluster.
     const directory = kafka.length > 0 ? 'data/kafka' : 'data/local'
@@ -40,6 +49,16 @@ if (flags.includes('--idle')) {
 async function freeBrokerPort() {
   const { freePort } = await import('../examples/shop/demo/start-kafka.ts')
   return freePort()
+}
+
+/** Exits with a message if `flags` has one that the shop does not take without a cluster. */
+function requirePostgresFlags() {
+  const names = flags.filter((flag) => /^-\D/.test(flag)).map((flag) => flag.split('=')[0])
+  const refused = names.find((name) => !POSTGRES_FLAGS.includes(name))
+  if (refused === undefined) return
+  const advice = `omit it, or omit --postgres. These options apply: ${POSTGRES_FLAGS.join(', ')}`
+  console.error(`npm start: ${refused} does not apply with --postgres, which runs no cluster: ${advice}`)
+  process.exit(EXIT_USAGE)
 }
 
 /** Removes a flag and its optional value from `flags`, and returns them. */

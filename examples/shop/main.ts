@@ -24,6 +24,8 @@ const options = {
   live: { type: 'boolean', default: false },
   /** The page's port. The services take the next four. */
   port: { type: 'string' },
+  /** Puts the page where it is beside `dure up` with this base port. `--port` overrides it. */
+  'base-port': { type: 'string' },
   /** Removes the fault controls. */
   'read-only': { type: 'boolean', default: false },
   /** How the tour stops the payment service. With SIGTERM, the service first hands over its work. */
@@ -33,6 +35,7 @@ const options = {
 /** `dure up -- PROGRAM` sets these variables. */
 const { DURE_CONNECT, DURE_HTTP, DURE_DIRECTORY, DURE_DASHBOARD, DURE_BASE_PORT = '8080' } = process.env
 const PAGE_AFTER_BASE_PORT = 20
+const PAGE_PORT_MAX = 65_530
 
 const cleanup = new AsyncDisposableStack()
 const interrupted = new Promise((resolve) => {
@@ -52,14 +55,7 @@ async function run(): Promise<void> {
   const stray = positionals.find((address) => !(isPostgresUrl(address) ? values.postgres : values.kafka))
   if (stray !== undefined) throw new Error('an address needs --kafka HOST:PORT or --postgres postgres://…')
   const staysOpen = values.live || values.stay
-  const defaultPort = staysOpen ? Number(DURE_BASE_PORT) + PAGE_AFTER_BASE_PORT : 0
-  const { data: port } = z.coerce
-    .number()
-    .int()
-    .min(0)
-    .max(65_530)
-    .safeParse(values.port ?? defaultPort)
-  if (port === undefined) throw new Error(`--port is ${values.port}: use a number from 0 to 65530`)
+  const port = pagePort(values.port, values['base-port'] ?? (staysOpen ? DURE_BASE_PORT : undefined))
   const brokerPort = values['broker-port'] === undefined ? undefined : Number(values['broker-port'])
   if (brokerPort !== undefined && !z.int().min(1).max(65_535).safeParse(brokerPort).success)
     throw new Error(`--broker-port is ${values['broker-port']}: use a number from 1 to 65535`)
@@ -87,6 +83,18 @@ async function run(): Promise<void> {
   cleanup.use(runLive(shop))
   announce(shop)
   await interrupted
+}
+
+function pagePort(port: string | undefined, basePort: string | undefined): number {
+  if (port !== undefined) return parsePort('--port', port, 0, PAGE_PORT_MAX)
+  if (basePort === undefined) return 0
+  return parsePort('--base-port', basePort, 1, PAGE_PORT_MAX - PAGE_AFTER_BASE_PORT) + PAGE_AFTER_BASE_PORT
+}
+
+function parsePort(flag: string, text: string, min: number, max: number): number {
+  const { data: port } = z.coerce.number().int().min(min).max(max).safeParse(text)
+  if (port === undefined) throw new Error(`${flag} is ${text}: use a number from ${min} to ${max}`)
+  return port
 }
 
 async function postgresAt(url: string | undefined): Promise<readonly string[]> {

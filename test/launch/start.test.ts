@@ -1,9 +1,11 @@
+import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { Descendants } from '../../src/cli/child-process/descendants.ts'
+import { askSupervisor } from '../../src/cluster/supervisor/control-client.ts'
 import { freeBasePort } from './free-base-port.ts'
 import { type City, npmStart, SHOP_IS_OPEN, writeSomeCities } from './npm-start.ts'
 
@@ -80,7 +82,8 @@ test('Ctrl-C ends every process of the shop, and a second start continues its or
 })
 
 test('npm start -- --postgres runs the shop and its dashboard without a cluster', async () => {
-  await using started = await npmStart(['--postgres', '--port', '0'], SHOP_IS_OPEN)
+  await using started = await npmStart(['--postgres', '--base-port', String(basePort)], SHOP_IS_OPEN)
+  expect(SHOP_IS_OPEN.exec(started.output())![1]).toBe(`http://127.0.0.1:${basePort + 20}`)
   const shop = shopOf(started.output())
   await expect
     .poll(() => shop('GET', '/demo/audit'), SOON)
@@ -92,4 +95,38 @@ test('npm start -- --postgres runs the shop and its dashboard without a cluster'
     items: expect.arrayContaining([expect.objectContaining({ name: 'shop-order' })]),
   })
   expect(await started.interrupt()).toEqual({ code: 0, signal: null })
+})
+
+test.for([
+  ['--help', 0, /--postgres \[url\].*Usage: dure up/s],
+  ['--json', 64, /--json does not apply with --postgres, which runs no cluster/],
+  ['--nodes=3', 64, /--nodes does not apply with --postgres/],
+  ['--base-port=x', 1, /--base-port is x: use a number/],
+] as const)('npm start -- --postgres %s explains itself and starts nothing', ([flag, code, message]) => {
+  const script = join(import.meta.dirname, '../../bin/start.js')
+  const { status, stdout, stderr } = spawnSync(process.execPath, [script, '--postgres', flag])
+  expect([status, `${stdout}${stderr}`]).toEqual([code, expect.stringMatching(message)])
+})
+
+test('on three nodes the shop is healthy, and sends its spans after a node is killed and at dure down', async () => {
+  await using started = await npmStart([...flags, '--nodes=3', '--otlp-port=0'], SHOP_IS_OPEN)
+  const shop = shopOf(started.output())
+  const status = async () => (await fetch(`http://127.0.0.1:${basePort + 1}/status`)).json()
+  const healthy = (name: string) => expect.objectContaining({ name, state: 'healthy' })
+  await expect
+    .poll(status, SOON)
+    .toMatchObject({ keyspaces: expect.arrayContaining([healthy('shop-carts'), healthy('shop-reviews')]) })
+
+  await askSupervisor(join(directory, 'data'), { command: 'kill', node: 1 })
+  await expect
+    .poll(status, SOON)
+    .toMatchObject({ leader_id: expect.toBeOneOf([2, 3]), unreachable: expect.arrayContaining([1]) })
+  await expect
+    .poll(() => shop('GET', '/demo/audit'), SOON)
+    .toMatchObject({ states: { shipped: expect.toSatisfy((count: number) => count > 0) } })
+  expect(JSON.stringify(await shop('GET', '/demo/processes'))).not.toContain('cannot send spans')
+
+  await askSupervisor(join(directory, 'data'), { command: 'stop' })
+  await expect.poll(started.output, SOON).toMatch(/^stopped$/m)
+  expect(started.output()).not.toContain('cannot send spans')
 })
