@@ -1,3 +1,4 @@
+import type { ADMINISTRATOR } from '../../../../cluster/node/access/authorizer.ts'
 import type { Contents } from '../../../../server/api/console/lists.ts'
 import { formatCount } from '../../common/scale.ts'
 import { timeOfDay } from '../clock.ts'
@@ -9,6 +10,8 @@ import { Badge, PageHead } from '../shell/parts.tsx'
 import { selectedAt, shownAt } from '../state.ts'
 
 const DAY_MS = 24 * 3_600_000
+/** The audit log's name for a caller with unrestricted access. It cannot be a user's name, which has no spaces. */
+const UNRESTRICTED: typeof ADMINISTRATOR = 'an administrator'
 
 /** The users and their roles, followed by the audit log. */
 export function UsersPage() {
@@ -38,7 +41,11 @@ export function UsersPage() {
         of={{ ...audit, items: audit.items?.filter(({ atMs }) => atMs <= untilMs) }}
         empty={names.noAudit}
         columns={[
-          { title: names.who, kind: 'name', cell: ({ who }) => who },
+          {
+            title: names.who,
+            kind: 'name',
+            cell: ({ who }) => (who === UNRESTRICTED ? names.administrator : who),
+          },
           {
             title: names.time,
             cell: ({ atMs }) => (shownAt.value - atMs < DAY_MS ? timeOfDay(atMs) : ago(atMs)),

@@ -340,6 +340,7 @@ export const en = {
     noAudit: 'The audit log is empty.',
     time: 'Time',
     who: 'Who',
+    administrator: 'an administrator',
     what: 'What',
     answer: 'Result',
     served: 'served',

@@ -312,6 +312,7 @@ export const ko: Messages = {
     noAudit: '감사 로그가 비어 있습니다.',
     time: '시각',
     who: '누가',
+    administrator: '관리자',
     what: '무엇을',
     answer: '결과',
     served: '허용',
