@@ -1,4 +1,6 @@
 // Runs `dure up` with five nodes, the world's cities and the example shop.
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { root } from './paths.js'
@@ -38,7 +40,7 @@ if (flags.includes('--help') || flags.includes('-h')) {
     const directory = kafka.length > 0 ? 'data/kafka' : 'data/local'
     if (kafka.length > 0) {
       // The dashboard starts before the shop's broker, so it needs the broker's address in advance.
-      const port = kafka[1] === undefined ? await freeBrokerPort() : undefined
+      const port = kafka[1] === undefined ? await freePort() : undefined
       if (port !== undefined) shop.push(`--broker-port=${port}`)
       flags.push(`--kafka=${kafka[1] ?? `127.0.0.1:${port}`}`)
     }
@@ -46,9 +48,12 @@ if (flags.includes('--help') || flags.includes('-h')) {
   }
 }
 
-async function freeBrokerPort() {
-  const { freePort } = await import('../examples/shop/demo/start-kafka.ts')
-  return freePort()
+async function freePort() {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address()
+  await once(server.close(), 'close')
+  return port
 }
 
 /** Exits with a message if `flags` has one that the shop does not take without a cluster. */
