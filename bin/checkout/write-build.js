@@ -10,7 +10,7 @@ const temporary = `${build}.${process.pid}`
 mkdirSync(join(temporary, 'users'), { recursive: true })
 markAsUsed(temporary)
 try {
-  await bundle(temporary, { compressesPages: false })
+  await bundle(temporary)
   renameSync(temporary, build)
 } catch (error) {
   // Another process may have finished the same build first.

@@ -3,8 +3,6 @@
 import { writeFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { dirname, join, relative, resolve, sep } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { brotliCompressSync } from 'node:zlib'
 import { rolldown } from 'rolldown'
 import { esmEntries } from './esm-entries.js'
 import { entryNames, manifest, src } from './layout.js'
@@ -37,21 +35,13 @@ const OUTPUT = {
 }
 
 /** Writes the JavaScript into `dist`, and returns the paths of all files that it was built from. */
-export async function bundle(dist, { compressesPages = true } = {}) {
+export async function bundle(dist) {
   const names = [...entryNames.map((name) => `entries/${name}`), 'cli/main', 'cli/program']
   await using build = await rolldown({
     ...INPUT,
     input: Object.fromEntries(names.map((name) => [name, join(src, `${name}.ts`)])),
     transform: { target: TARGET, define: { 'import.meta.url': 'dureHost.url' } },
-    plugins: [
-      await embedWriterThread(),
-      relocate(),
-      readCommandIndex,
-      importKafka,
-      compressesPages && compressPages,
-      assignExports,
-      esmEntries,
-    ],
+    plugins: [await embedWriterThread(), relocate(), readCommandIndex, importKafka, esmEntries],
   })
   const { output } = await build.write({
     ...OUTPUT,
@@ -139,34 +129,4 @@ const importKafka = {
       /Promise\.resolve\(\)\.then\(\(\) => [^\n]*?require\(("@platformatic\/kafka")\)(, 1)?\)\)/g,
       'import($1)',
     ),
-}
-
-/** The scripts and styles of the pages are minified already, so compressing them costs no readability. */
-const compressPages = {
-  name: 'compress-pages',
-  load: {
-    filter: { id: /page-assets\.ts$/ },
-    async handler(id) {
-      const assets = Object.entries(await import(pathToFileURL(id))).map(([name, text]) => {
-        const base64 = brotliCompressSync(text).toString('base64')
-        return `export const ${name} = brotliDecompressSync(Buffer.from('${base64}', 'base64')).toString()`
-      })
-      return ["import { brotliDecompressSync } from 'node:zlib'", ...assets].join('\n')
-    },
-  },
-}
-
-const EXPORT_GETTER =
-  /^Object\.defineProperty\(exports, ["'](\w+)["'], \{\s+enumerable: true,\s+get: function ?\(\) \{\s+return (\w+);\s+\}\s+\}\);/gm
-
-/** Rolldown gives each export of a shared chunk a getter, which a constant, a function or a class does not need. */
-const assignExports = {
-  name: 'assign-exports',
-  renderChunk(code) {
-    const declarations = code.matchAll(/^(?:const|(?:async )?function\*?|var(?= \w+ = class\b)) ([\w$]+)/gm)
-    const constants = new Set(Array.from(declarations, ([, name]) => name))
-    return code.replace(EXPORT_GETTER, (getter, name, local) =>
-      constants.has(local) ? `exports.${name} = ${local};` : getter,
-    )
-  },
 }

@@ -22,6 +22,9 @@ const LINTERS = [
   { name: '@arethetypeswrong/cli', version: '0.18.5', options: ['--format=ascii'] },
 ]
 
+/** Every start of an application parses this code. Load a rarely used part with `import()` before you raise the limit. */
+const MAIN_ENTRY_BYTES_MAX = 2_250_000
+
 describe('the packed package', { timeout: 300_000 }, () => {
   let directory: string
   let project: string
@@ -193,6 +196,12 @@ describe('the packed package', { timeout: 300_000 }, () => {
         /^(node_modules\/(hono|zod)|src\/(cli|server|engines|proof|cluster\/storage))\//.test(path),
       ),
     ).toEqual([])
+  })
+
+  test('loads no page, and a bounded amount of code, with its main entry', async () => {
+    const texts = await loadedFiles("await import('dure')")
+    expect(texts.filter((text) => text.includes('page-assets.ts'))).toEqual([])
+    expect(Buffer.byteLength(texts.join(''))).toBeLessThan(MAIN_ENTRY_BYTES_MAX)
   })
 
   test('ships the licence of each package that it bundles', async () => {
@@ -379,6 +388,13 @@ describe('the packed package', { timeout: 300_000 }, () => {
 
   /** The source files whose code a program loads: the bundler names each in a comment. */
   async function loadedSources(code: string): Promise<string[]> {
+    return (await loadedFiles(code)).flatMap((text) =>
+      [...text.matchAll(/^\/\/ ((?:src|node_modules)\/\S+)$/gm)].map(([, path]) => path!),
+    )
+  }
+
+  /** The text of each file that a program loads. */
+  async function loadedFiles(code: string): Promise<string[]> {
     const program = `
       import { createRequire } from 'node:module'
       ${code}
@@ -387,10 +403,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', program], {
       cwd: project,
     })
-    const texts = await Promise.all((JSON.parse(stdout) as string[]).map((path) => readFile(path, 'utf8')))
-    return texts.flatMap((text) =>
-      [...text.matchAll(/^\/\/ ((?:src|node_modules)\/\S+)$/gm)].map(([, path]) => path!),
-    )
+    return Promise.all((JSON.parse(stdout) as string[]).map((path) => readFile(path, 'utf8')))
   }
 
   async function entryPoints(): Promise<string[]> {
