@@ -40,7 +40,7 @@ export type { Claim } from '../blocks/core/claim/claim.ts'
 export type { AfterError, BackoffMs, RetryLater } from '../blocks/core/failure-policy.ts'
 export type { Closable, CloseOptions } from '../blocks/core/graceful-close.ts'
 export type { ConnectionHealth, Health } from '../blocks/core/health.ts'
-export type { DrizzleTransaction, OpenTransaction } from '../blocks/core/open-transaction/open-transaction.ts'
+export type { DrizzleTransaction, OpenTransaction } from '../blocks/core/orm-adapters/open-transaction.ts'
 export type {
   KnexTransaction,
   KyselyTransaction,
@@ -48,7 +48,7 @@ export type {
   Prisma8Transaction,
   PrismaTransaction,
   SequelizeTransaction,
-} from '../blocks/core/open-transaction/orm-transactions.ts'
+} from '../blocks/core/orm-adapters/orm-transactions.ts'
 export type { AwaitOptions } from '../blocks/core/rows/await-row.ts'
 export type { OnTrouble } from '../blocks/core/trouble.ts'
 export type { WorkerHealth } from '../blocks/core/worker-health.ts'

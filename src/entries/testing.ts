@@ -8,18 +8,6 @@
  * ```
  */
 
-export {
-  type AppProcesses,
-  type CrashTest,
-  type CrashTestResult,
-  crashTest,
-  type SqlCrashTest,
-} from '../proof/application/crash-test.ts'
-export type { CrashFault } from '../proof/application/faults.ts'
-export type { AppProcess } from '../proof/application/scenario-run.ts'
-export type { OpenPGlite, PGliteDatabase, SqlPool } from '../proof/application/sql/sql-types.ts'
-export { type TestDure, type TestDureOptions, testDure } from '../proof/application/test-dure.ts'
-export type { VirtualTimeOptions } from '../proof/application/test-world.ts'
 export type {
   ClusterUnderTest,
   Cut,
@@ -44,8 +32,20 @@ export {
 } from '../proof/clusters/processes/child-processes.ts'
 export { testCluster } from '../proof/clusters/start-test-cluster.ts'
 export type { TestCluster, TestClusterOptions } from '../proof/clusters/test-cluster.ts'
+export {
+  type AppProcesses,
+  type CrashTest,
+  type CrashTestResult,
+  crashTest,
+  type SqlCrashTest,
+} from '../proof/crash-test/crash-test.ts'
+export type { CrashFault } from '../proof/crash-test/faults.ts'
+export type { AppProcess } from '../proof/crash-test/scenario-run.ts'
 export type { ServiceFaults, ServiceRun, ServiceTest } from '../proof/service/service-test.ts'
 export { testService } from '../proof/service/test-service.ts'
+export type { OpenPGlite, PGliteDatabase, SqlPool } from '../proof/test-dure/sql/sql-types.ts'
+export { type TestDure, type TestDureOptions, testDure } from '../proof/test-dure/test-dure.ts'
+export type { VirtualTimeOptions } from '../proof/test-dure/test-world.ts'
 export {
   eachWorker,
   flipFlop,

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgres } from '../../src/entries/postgres.ts'
-import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { realEnvironment } from '../model/harness/real-environment.ts'
 import { runSeed } from '../model/run-seed.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'

@@ -1,7 +1,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
-import { ReferenceEventLog } from '../../src/ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../src/ports/event-log/testing/reference-event-log.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 

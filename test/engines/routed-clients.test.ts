@@ -6,7 +6,7 @@ import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { sessions } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
-import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { dialects, type TestPool, type TestServers } from './routed-dialects.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { testSeeds } from '../../src/proof/simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { runSeed, withSoloSeeds } from './run-seed.ts'
 
 let hasFailed = false

@@ -186,7 +186,8 @@ export const directIoFolders: readonly string[] = [
   'src/terminal',
   'src/cluster/local',
   'src/proof/service',
-  'src/proof/application',
+  'src/proof/test-dure',
+  'src/proof/crash-test',
   'src/proof/clusters',
   'src/proof/runs',
   'src/proof/threads',
@@ -255,7 +256,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   pg: [
     'src/drivers/postgres',
     'src/engines/postgres',
-    'src/proof/application/sql',
+    'src/proof/test-dure/sql',
     'src/sql/dialects/postgres',
   ],
 }

@@ -7,7 +7,7 @@ import { readPages } from './read-pages.ts'
 import { readProject } from './read-project.ts'
 import { checkBackoff } from './rules/backoff.ts'
 import { checkCycles } from './rules/cycles.ts'
-import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
+import { checkDeadFiles, checkTestOnlyFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkExampleImports } from './rules/example-imports.ts'
 import { checkFolderCycles } from './rules/folder-cycles.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
@@ -35,6 +35,10 @@ test.for([
   ['the package uses what Node 20 has', checkOldestNode],
   ['delays grow by the one backoff formula', checkBackoff],
   ['every file is reached', (files: readonly SourceFile[]) => checkDeadFiles([...files, ...readPages(root)])],
+  [
+    'what only tests use is in a testing folder',
+    (files: readonly SourceFile[]) => checkTestOnlyFiles([...files, ...readPages(root)]),
+  ],
   [
     'every export is used',
     (files: readonly SourceFile[]) => checkUnusedExports([...files, ...readPages(root)]),

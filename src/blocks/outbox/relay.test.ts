@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
-import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 

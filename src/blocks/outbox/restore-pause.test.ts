@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
-import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { outboxPauseKey } from '../../ports/key-value/restore-markers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 

@@ -3,7 +3,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
-import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { internal } from '../../foundation/internal.ts'
-import { testDure } from '../../proof/application/test-dure.ts'
+import { testDure } from '../../proof/test-dure/test-dure.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { readEventPage } from './admin.ts'
 import { createGroup } from './group/storage/create-group.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'

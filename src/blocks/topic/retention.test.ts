@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { internal } from '../../foundation/internal.ts'
-import { testDure } from '../../proof/application/test-dure.ts'
+import { testDure } from '../../proof/test-dure/test-dure.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { collect } from '../../ports/key-value/conformance/conformance-case.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'

@@ -22,7 +22,7 @@ import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failu
 import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { monitorOf } from '../core/monitor.ts'
-import { isDureTx } from '../core/open-transaction/open-transaction.ts'
+import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'

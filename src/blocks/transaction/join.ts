@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { type OpenTransaction, sqlTransactionOf } from '../core/open-transaction/open-transaction.ts'
+import { type OpenTransaction, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { type Creation, commitsOf } from './creations.ts'
 import type { Tx } from './tx.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { testSeeds } from '../simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../simulation/scenarios/testing/test-seeds.ts'
 import { runHealingSeed } from './run-healing-seed.ts'
 
 const seeds = new Set([1, 2, 3, ...testSeeds(process.env.DURE_SEED, [], 0)])

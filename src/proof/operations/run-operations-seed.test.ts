@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { testSeeds } from '../simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../simulation/scenarios/testing/test-seeds.ts'
 import { runOperationsSeed } from './run-operations-seed.ts'
 
 // Run seeds only if `DURE_SEED` is set, because test/proof/operations-page.test.ts already runs seed 1.

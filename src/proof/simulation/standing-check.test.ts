@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { runSeed, type SeedReport } from './run-seed.ts'
 import { standingMinimum } from './scenario.ts'
-import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
+import { describeSeeds, testSeeds } from './scenarios/testing/test-seeds.ts'
 import { TallyKeeper } from './tally.ts'
 
 /** Together these seeds reach every code path that has a coverage mark. `npm run test:long` runs more seeds. */

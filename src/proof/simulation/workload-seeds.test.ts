@@ -3,7 +3,7 @@ import { NodeRandom } from '../../runtime/node/node-random.ts'
 import { workloads } from '../workloads/catalogue.ts'
 import { runWorkloadSeed } from './run-seed.ts'
 import { scenarioDefaults } from './scenario-options.ts'
-import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
+import { describeSeeds, testSeeds } from './scenarios/testing/test-seeds.ts'
 
 const options = { ...scenarioDefaults, faultPhaseMs: 8_000 }
 /** The number of workloads that one test run covers by default. `.ci/run` covers all workloads. */

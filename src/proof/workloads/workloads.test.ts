@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { testSeeds } from '../simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../simulation/scenarios/testing/test-seeds.ts'
 import { workloads } from './catalogue.ts'
 import { type Defect, defects } from './testing/defective-store.ts'
 import { stagedRun } from './testing/staged-run.ts'

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import type { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { testSeeds } from '../../../src/proof/simulation/scenarios/test-seeds.ts'
+import { testSeeds } from '../../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
 import type { MergeOptions } from '../../../src/sql/shards/shard-options.ts'
 import { columnsOf, randomSearch, TABLES, VIEWS } from './random-search.ts'

@@ -1,7 +1,7 @@
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
-import { TestProcess } from '../../../src/proof/application/test-process.ts'
-import { TestWorld } from '../../../src/proof/application/test-world.ts'
+import { TestProcess } from '../../../src/proof/test-dure/test-process.ts'
+import { TestWorld } from '../../../src/proof/test-dure/test-world.ts'
 import { HOUR_MS } from './draw.ts'
 import { Violation } from './verify.ts'
 

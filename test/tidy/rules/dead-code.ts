@@ -1,19 +1,28 @@
 import { packageEntries, programs } from '../architecture.ts'
-import type { SourceFile } from '../source-file.ts'
+import { isTest, type SourceFile } from '../source-file.ts'
 
 /** Every file is reached from an entry, a program or a test. */
 export function checkDeadFiles(files: readonly SourceFile[]): string[] {
-  const byPath = new Map(files.map((file) => [file.path, file]))
-  const reached = new Set<string>()
-  const queue = files.map(({ path }) => path).filter(isRoot)
-  for (const path of queue) {
-    if (reached.has(path)) continue
-    reached.add(path)
-    for (const { from } of byPath.get(path)?.imports ?? []) queue.push(from)
-  }
+  const reached = reachedFrom(files, isRoot)
   return files
     .filter(({ path }) => !reached.has(path))
     .map(({ path }) => `${path} is reached from no entry, program or test: use it or remove it`)
+}
+
+/** Under `src/`, what only tests use is in a folder called `testing`, which is not published. */
+export function checkTestOnlyFiles(files: readonly SourceFile[]): string[] {
+  const isProduct = (path: string) => path.startsWith('src/') && !isTest(path)
+  const reached = reachedFrom(files, (path) => isProduct(path) && isRoot(path))
+  return files
+    .filter(({ path }) => isProduct(path) && !reached.has(path))
+    .map(({ path }) => `${path} is not part of the package: move it to a testing/ folder`)
+}
+
+function reachedFrom(files: readonly SourceFile[], isStart: (path: string) => boolean): Set<string> {
+  const byPath = new Map(files.map((file) => [file.path, file]))
+  const reached = new Set([...byPath.keys()].filter(isStart))
+  for (const path of reached) for (const { from } of byPath.get(path)?.imports ?? []) reached.add(from)
+  return reached
 }
 
 /** Every export is used by another file, or is part of what its own file offers (a type in an exported signature). */

@@ -1,5 +1,5 @@
 import { test } from 'vitest'
-import { logCases } from '../../../ports/event-log/conformance/cases.ts'
+import { logCases } from '../../../ports/event-log/testing/conformance-cases.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { StoredEventLog } from './stored-event-log.ts'

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
-import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
-import { conflictingLog } from './conflicting-log.ts'
-import { delayedVotes } from './delayed-votes.ts'
-import { type Drill, runDrill } from './drill.ts'
-import { majorityElects } from './majority-elects.ts'
-import { partialConnectivity } from './partial-connectivity.ts'
-import { saturatedLeader } from './saturated-leader.ts'
-import { slowDisk } from './slow-disk.ts'
-import { snapshotReplacesMemory } from './snapshot-replaces-memory.ts'
+import { describeSeeds, testSeeds } from '../scenarios/testing/test-seeds.ts'
+import { conflictingLog } from './testing/conflicting-log.ts'
+import { delayedVotes } from './testing/delayed-votes.ts'
+import { type Drill, runDrill } from './testing/drill.ts'
+import { majorityElects } from './testing/majority-elects.ts'
+import { partialConnectivity } from './testing/partial-connectivity.ts'
+import { saturatedLeader } from './testing/saturated-leader.ts'
+import { slowDisk } from './testing/slow-disk.ts'
+import { snapshotReplacesMemory } from './testing/snapshot-replaces-memory.ts'
 
 const drills: readonly Drill[] = [
   conflictingLog,

@@ -3,9 +3,9 @@ import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
 import type { Command, CommandResult } from '../../../cluster/wire/command/command.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, type SessionId, sessionId } from '../../../foundation/ids.ts'
-import { overSeeds } from '../scenarios/over-seeds.ts'
-import type { ScenarioCluster } from '../scenarios/scenario-cluster.ts'
-import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
+import { overSeeds } from '../scenarios/testing/over-seeds.ts'
+import type { ScenarioCluster } from '../scenarios/testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from '../scenarios/testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from 'vitest'
-import { overSeeds } from '../scenarios/over-seeds.ts'
-import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
+import { overSeeds } from '../scenarios/testing/over-seeds.ts'
+import { describeSeeds, testSeeds } from '../scenarios/testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -6,8 +6,8 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ClaimRequest } from '../../../ports/key-value/claim.ts'
 import { CommittedChanges } from '../invariants/committed-changes.ts'
 import type { Invariant } from '../invariants/invariant.ts'
-import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { type ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

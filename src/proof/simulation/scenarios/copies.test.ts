@@ -1,8 +1,8 @@
 import { beforeAll, expect, test } from 'vitest'
 import { userRowKey } from '../../../cluster/node/state-machine/row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { overSeeds } from './over-seeds.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -14,10 +14,10 @@ import { votersOf } from '../../../protocols/partitions/partition-map.ts'
 import { allHealthy } from '../../../protocols/placement/member-health.ts'
 import { survivesZoneLoss } from '../../../protocols/placement/zones.ts'
 import { pendingPartitionWork } from '../pending-partition-work.ts'
-import { ask } from './ask.ts'
-import { byClient } from './by-client.ts'
-import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { testSeeds } from './test-seeds.ts'
+import { ask } from './testing/ask.ts'
+import { byClient } from './testing/by-client.ts'
+import { type ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
 const [one, two, three, four, five] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]

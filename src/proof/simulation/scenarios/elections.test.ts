@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from 'vitest'
-import { overSeeds } from './over-seeds.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -2,9 +2,9 @@ import { beforeAll, expect, test } from 'vitest'
 import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { type MarkName, markCounts } from '../../../foundation/marks.ts'
-import { byClient } from './by-client.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { byClient } from './testing/by-client.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

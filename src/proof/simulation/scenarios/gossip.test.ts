@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import { type Liveness, Swim, type SwimEvent, TICK_MS } from '../../../protocols/gossip/swim.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { testSeeds } from './test-seeds.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 // Use a fixed seed. SWIM meets its time bounds only with high probability, so random seeds would make these tests
 // flaky.

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { testSeeds } from './test-seeds.ts'
 import { DrivenCluster } from './testing/driven-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
 const call = { timeoutMs: 30_000 }

@@ -5,9 +5,9 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { encodeSettings, settingsKey } from '../../../ports/cluster/keyspace-settings.ts'
 import type { Drain, ReplicatedSettings } from '../../../ports/cluster/node-removal.ts'
-import { ask, write, writing } from './ask.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { ask, write, writing } from './testing/ask.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

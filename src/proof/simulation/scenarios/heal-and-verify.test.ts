@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { byClient } from './by-client.ts'
-import { healAndVerify } from './heal-and-verify.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
+import { byClient } from './testing/by-client.ts'
+import { healAndVerify } from './testing/heal-and-verify.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
 
 test('the final read detects an unrecorded key beside the health record', async () => {
   const cluster = new ScenarioCluster(1, { nodes: 3, zones: ['a', 'b', 'c'] })

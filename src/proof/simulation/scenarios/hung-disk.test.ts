@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { stallingDisk } from '../../../runtime/faults/stalling-disk.ts'
-import { testSeeds } from './test-seeds.ts'
 import { DrivenCluster, replacing } from './testing/driven-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const keys = [...'abcdef']
 const cases = testSeeds(process.env.DURE_SEED, [1], 0).flatMap((seed) =>

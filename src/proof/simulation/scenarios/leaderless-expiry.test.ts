@@ -6,10 +6,10 @@ import { ring } from '../../../entries/placement.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import { SimulatedTestCluster } from '../../clusters/simulated/simulated-test-cluster.ts'
-import { ask } from './ask.ts'
-import { available, get, keysOn, overFeatures, put, strict } from './leaderless-keyspace.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { ask } from './testing/ask.ts'
+import { available, get, keysOn, overFeatures, put, strict } from './testing/leaderless-keyspace.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -12,10 +12,19 @@ import {
   settingsKey,
 } from '../../../ports/cluster/keyspace-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { ask, write, writing } from './ask.ts'
-import { available, get, keysOn, overFeatures, put, read, remove, strict } from './leaderless-keyspace.ts'
-import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { ask, write, writing } from './testing/ask.ts'
+import {
+  available,
+  get,
+  keysOn,
+  overFeatures,
+  put,
+  read,
+  remove,
+  strict,
+} from './testing/leaderless-keyspace.ts'
+import type { ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

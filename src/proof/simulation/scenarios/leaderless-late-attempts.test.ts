@@ -5,9 +5,9 @@ import type { Transport } from '../../../cluster/client/transport.ts'
 import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { nodeId } from '../../../foundation/ids.ts'
-import { ask } from './ask.ts'
-import { available, get, overFeatures, put, strict } from './leaderless-keyspace.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
+import { ask } from './testing/ask.ts'
+import { available, get, overFeatures, put, strict } from './testing/leaderless-keyspace.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 
 const [slow, healthy] = [nodeId(1), nodeId(2)]
 

@@ -2,10 +2,19 @@ import { beforeAll, expect, test } from 'vitest'
 import { ring } from '../../../entries/placement.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { ask } from './ask.ts'
-import { available, get, keysOn, overFeatures, put, read, remove, strict } from './leaderless-keyspace.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { ask } from './testing/ask.ts'
+import {
+  available,
+  get,
+  keysOn,
+  overFeatures,
+  put,
+  read,
+  remove,
+  strict,
+} from './testing/leaderless-keyspace.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

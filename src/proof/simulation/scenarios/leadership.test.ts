@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from 'vitest'
-import { overSeeds } from './over-seeds.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -2,9 +2,9 @@ import { beforeAll, expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { overSeeds } from './over-seeds.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 // Run only one random seed by default, because this test is much slower than the other scenarios.
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)

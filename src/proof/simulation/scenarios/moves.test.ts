@@ -18,9 +18,9 @@ import { ExactSuccessors, rowsOf } from '../invariants/exact-successors.ts'
 import { JointMoves } from '../invariants/joint-moves.ts'
 import { PartitionMaps } from '../invariants/partition-maps.ts'
 import { pendingPartitionWork } from '../pending-partition-work.ts'
-import { byClient } from './by-client.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
-import { testSeeds } from './test-seeds.ts'
+import { byClient } from './testing/by-client.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
 const [one, two, three, four, five] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]

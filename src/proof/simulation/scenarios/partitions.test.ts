@@ -17,9 +17,9 @@ import {
 } from '../../../protocols/partitions/intent.ts'
 import { partitionOf } from '../../../protocols/partitions/partition-map.ts'
 import { characters } from '../../../protocols/partitions/split-rule.ts'
-import { byClient } from './by-client.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { byClient } from './testing/by-client.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -10,10 +10,10 @@ import {
   placementKey,
 } from '../../../ports/cluster/primary-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { ask, write, writing } from './ask.ts'
-import { overSeeds } from './over-seeds.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { ask, write, writing } from './testing/ask.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -6,8 +6,8 @@ import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { playToEnd } from '../../operations/run-operations-seed.ts'
 import { SimulatedOperator } from '../../operations/simulated-operator.ts'
 import { pendingPartitionWork } from '../pending-partition-work.ts'
-import { testSeeds } from './test-seeds.ts'
 import { DrivenCluster } from './testing/driven-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const call = { timeoutMs: 20_000 }
 const read = async (dure: Dure, key: string) => (await dure.keyspace('visits').get(key, call)).value

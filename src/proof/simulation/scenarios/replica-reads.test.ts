@@ -12,7 +12,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { VirtualTimeDriver } from '../../clusters/simulated/virtual-time-driver.ts'
 import { withVirtualTime } from '../../clusters/simulated/with-virtual-time.ts'
 import { collect } from '../../workloads/testing/collect.ts'
-import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
+import { type ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
 
 const EVENTUAL = { consistency: 'eventual' } as const
 const KEYS = Array.from({ length: 20 }, (_, i) => `key-${i}`)

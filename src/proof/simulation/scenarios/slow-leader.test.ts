@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { stallingDisk } from '../../../runtime/faults/stalling-disk.ts'
 import type { Network } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { testSeeds } from './test-seeds.ts'
 import { DrivenCluster, replacing } from './testing/driven-cluster.ts'
+import { testSeeds } from './testing/test-seeds.ts'
 
 const ids = [1, 2, 3]
 const causes = ['disk', 'network', 'cpu'] as const

@@ -1,8 +1,8 @@
 import { beforeAll, expect, test } from 'vitest'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { overSeeds } from './over-seeds.ts'
-import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -3,9 +3,9 @@ import { sleep } from '../../../blocks/core/block-context.ts'
 import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
-import { byClient } from './by-client.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
-import { SteppedClient } from './stepped-client.ts'
+import { byClient } from './testing/by-client.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { SteppedClient } from './testing/stepped-client.ts'
 
 const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
 /**

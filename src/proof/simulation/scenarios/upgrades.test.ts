@@ -3,9 +3,9 @@ import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from '../../../cluster/wire/protocol-version.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { overSeeds } from './over-seeds.ts'
-import type { ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

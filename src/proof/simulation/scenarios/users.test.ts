@@ -13,8 +13,8 @@ import type { Caller } from '../../../foundation/caller.ts'
 import { groupId, type NodeId } from '../../../foundation/ids.ts'
 import { encodeUser, type User, type UserLimits, userKey } from '../../../ports/access/user.ts'
 import { absent } from '../../../ports/key-value/version.ts'
-import { ask, write, writing } from './ask.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
+import { ask, write, writing } from './testing/ask.ts'
+import { ScenarioCluster } from './testing/scenario-cluster.ts'
 
 const key = utf8('accounts\0alice')
 const put = () => writing(key, utf8('1'))

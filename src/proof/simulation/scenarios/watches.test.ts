@@ -7,10 +7,10 @@ import type { DureError } from '../../../foundation/errors.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { CommittedChanges } from '../invariants/committed-changes.ts'
-import { overSeeds } from './over-seeds.ts'
-import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { describeSeeds, testSeeds } from './test-seeds.ts'
-import { WatchingClient, type WatchingOptions } from './watching-client.ts'
+import { overSeeds } from './testing/over-seeds.ts'
+import type { ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
+import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
+import { WatchingClient, type WatchingOptions } from './testing/watching-client.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))

@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import { type DataDrivenCase, parseDataDriven } from '../testing/data-driven.ts'
 import { goldenFiles } from '../testing/external-data.ts'
-import { describeVoters } from './describe.ts'
 import { jointCommittedIndex, jointVoteResult } from './joint.ts'
 import { majorityCommittedIndex, majorityVoteResult, type VoteResult } from './majority.ts'
+import { describeVoters } from './testing/describe.ts'
 
 const RESULTS: Record<VoteResult, string> = { won: 'VoteWon', lost: 'VoteLost', pending: 'VotePending' }
 

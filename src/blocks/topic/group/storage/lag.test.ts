@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { positionToText } from '../../../../ports/event-log/position.ts'
-import { ReferenceEventLog } from '../../../../ports/event-log/reference/reference-event-log.ts'
+import { ReferenceEventLog } from '../../../../ports/event-log/testing/reference-event-log.ts'
 import { ReferenceModel } from '../../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../../../runtime/node/node-time.ts'

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { MessageTally } from '../../../../../proof/simulation/scenarios/message-tally.ts'
+import { MessageTally } from '../../../../../proof/simulation/scenarios/testing/message-tally.ts'
 import { SimulatedCluster, type SimulatedNode } from '../../../../../proof/simulation/simulated-cluster.ts'
 import type { Runtime } from '../../../../../runtime/runtime.ts'
 import { Simulation } from '../../../../../runtime/simulated/simulation.ts'

@@ -1,4 +1,4 @@
-import type { SimulatedNode } from '../simulated-cluster.ts'
+import type { SimulatedNode } from '../../simulated-cluster.ts'
 import { calmFaults, type Drill, type Stage } from './drill.ts'
 
 const AWAY_TIMEOUTS = 12

@@ -1,17 +1,17 @@
-import { Client } from '../../../cluster/client/client.ts'
-import { ClientStore } from '../../../cluster/client/client-store.ts'
-import { errorResponse } from '../../../cluster/client/error-response.ts'
+import { Client } from '../../../../cluster/client/client.ts'
+import { ClientStore } from '../../../../cluster/client/client-store.ts'
+import { errorResponse } from '../../../../cluster/client/error-response.ts'
 import {
   decodeResolveRequest,
   type ResolveRequest,
-} from '../../../cluster/client/partitions/resolve-request.ts'
-import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
-import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
-import type { Transport } from '../../../cluster/client/transport.ts'
-import { decodeCommand } from '../../../cluster/wire/command/codec.ts'
-import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
-import { isRecordKey, keyOfIntent } from '../../../protocols/partitions/intent.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../../cluster/client/partitions/resolve-request.ts'
+import { remoteGuarantees } from '../../../../cluster/client/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../../cluster/client/remote/remote-transport.ts'
+import type { Transport } from '../../../../cluster/client/transport.ts'
+import { decodeCommand } from '../../../../cluster/wire/command/codec.ts'
+import type { Request, Response } from '../../../../cluster/wire/envelope/envelope.ts'
+import { isRecordKey, keyOfIntent } from '../../../../protocols/partitions/intent.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
 
 type Step = 'get' | 'hold' | 'decide' | ResolveRequest['kind']
 type StepAt = `${Step} in ${number}`

@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import { describe, expect, test, vi } from 'vitest'
+import type { TestDure } from '../test-dure/test-dure.ts'
 import { type CrashTest, crashTest } from './crash-test.ts'
-import type { TestDure } from './test-dure.ts'
 
 const DAY = 86_400_000
 /**

@@ -1,6 +1,6 @@
 import { describe, test } from 'vitest'
-import { ReferenceEventLog } from '../reference/reference-event-log.ts'
-import { logCases } from './cases.ts'
+import { logCases } from './conformance-cases.ts'
+import { ReferenceEventLog } from './reference-event-log.ts'
 
 describe.each([1, 3])('the reference log with %i partitions', (partitions) => {
   test.each(logCases.map((each) => [each.name, each] as const))('%s', (_, { run }) =>

@@ -1,4 +1,4 @@
-import { raftDefaults } from '../../../protocols/raft/config.ts'
+import { raftDefaults } from '../../../../protocols/raft/config.ts'
 import { calmFaults, type Drill } from './drill.ts'
 
 const ELECTED_MS_MAX = 1_000

@@ -1,6 +1,6 @@
-import { encodeInternalCommit } from '../../../cluster/wire/command/internal-commit.ts'
-import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
-import { utf8 } from '../../../foundation/bytes.ts'
+import { encodeInternalCommit } from '../../../../cluster/wire/command/internal-commit.ts'
+import type { Request } from '../../../../cluster/wire/envelope/envelope.ts'
+import { utf8 } from '../../../../foundation/bytes.ts'
 
 /** A sessionless write of one key, for a drill that calls a node directly. */
 export function putRequest(key: string, value: Uint8Array): Request {

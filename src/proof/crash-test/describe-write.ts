@@ -1,6 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
-import type { Write } from './process-store.ts'
+import type { Write } from '../test-dure/process-store.ts'
 
 /**
  * A description of a write or a handler for the test's report, in terms of jobs, events and steps instead of store

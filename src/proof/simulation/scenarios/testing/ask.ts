@@ -1,8 +1,8 @@
 import { expect } from 'vitest'
-import { encodeInternalCommit } from '../../../cluster/wire/command/internal-commit.ts'
-import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
-import type { Caller } from '../../../foundation/caller.ts'
-import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import { encodeInternalCommit } from '../../../../cluster/wire/command/internal-commit.ts'
+import type { Request, Response } from '../../../../cluster/wire/envelope/envelope.ts'
+import type { Caller } from '../../../../foundation/caller.ts'
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 
 const TIMEOUT_MS = 5_000

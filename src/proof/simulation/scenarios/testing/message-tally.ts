@@ -1,10 +1,10 @@
-import type { Envelope } from '../../../cluster/wire/envelope/envelope.ts'
-import { readEnvelopes } from '../../../cluster/wire/envelope/envelope-reader.ts'
-import { EnvelopeWriter } from '../../../cluster/wire/envelope/envelope-writer.ts'
-import type { GroupId, NodeId } from '../../../foundation/ids.ts'
-import type { Message } from '../../../protocols/raft/message.ts'
-import type { Endpoint, Network } from '../../../runtime/network.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Envelope } from '../../../../cluster/wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../../../cluster/wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../../../cluster/wire/envelope/envelope-writer.ts'
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import type { Message } from '../../../../protocols/raft/message.ts'
+import type { Endpoint, Network } from '../../../../runtime/network.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
 
 export type MessageKind = Message['type']
 

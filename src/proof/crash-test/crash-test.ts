@@ -2,6 +2,10 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
+import type { OpenPGlite, SqlPool } from '../test-dure/sql/sql-types.ts'
+import { TestDatabase } from '../test-dure/sql/test-database.ts'
+import type { TestDure } from '../test-dure/test-dure.ts'
+import { checkDuration, type VirtualTimeOptions } from '../test-dure/test-world.ts'
 import {
   type CrashFault,
   describeFault,
@@ -11,10 +15,6 @@ import {
   type PlannedFault,
 } from './faults.ts'
 import { type AppProcess, type RunRecord, runScenario, type Scenario } from './scenario-run.ts'
-import type { OpenPGlite, SqlPool } from './sql/sql-types.ts'
-import { TestDatabase } from './sql/test-database.ts'
-import type { TestDure } from './test-dure.ts'
-import { checkDuration, type VirtualTimeOptions } from './test-world.ts'
 
 const DEFAULTS = { pairs: 20, settleMs: 120_000, timeoutMs: 365 * 86_400_000 } as const
 /**

@@ -1,9 +1,9 @@
-import { Client } from '../../../cluster/client/client.ts'
-import { ClientStore } from '../../../cluster/client/client-store.ts'
-import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
-import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
+import { Client } from '../../../../cluster/client/client.ts'
+import { ClientStore } from '../../../../cluster/client/client-store.ts'
+import { remoteGuarantees } from '../../../../cluster/client/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../../cluster/client/remote/remote-transport.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { SimulatedProcess } from '../../../../runtime/simulated/simulated-process.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 
 /** Runs `work` in a client process of its own, which a test can crash. */

@@ -1,4 +1,4 @@
-import { NodeRandom } from '../../../runtime/node/node-random.ts'
+import { NodeRandom } from '../../../../runtime/node/node-random.ts'
 
 /** The seeds that tests always run by default. `.ci/run` and `npm run test:long` run more seeds. */
 const FIXED_SEEDS = [1]

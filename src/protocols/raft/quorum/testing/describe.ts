@@ -1,5 +1,5 @@
-import type { NodeId } from '../../../foundation/ids.ts'
-import type { JointVoters } from './joint.ts'
+import type { NodeId } from '../../../../foundation/ids.ts'
+import type { JointVoters } from '../joint.ts'
 
 /**
  * Draws the acknowledged indexes: one line per voter, with an arrow as long as the number of voters it is ahead of, or

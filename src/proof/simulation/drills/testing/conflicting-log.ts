@@ -1,4 +1,4 @@
-import { utf8 } from '../../../foundation/bytes.ts'
+import { utf8 } from '../../../../foundation/bytes.ts'
 import { calmFaults, type Drill } from './drill.ts'
 import { putRequest } from './put-request.ts'
 

@@ -1,13 +1,13 @@
-import { stableMembersKey } from '../../../cluster/node/state-machine/catalog/keyspaces.ts'
-import { leavingMembersKey } from '../../../cluster/node/state-machine/catalog/leaving-members.ts'
-import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
-import { text, utf8 } from '../../../foundation/bytes.ts'
-import type { NodeId } from '../../../foundation/ids.ts'
+import { stableMembersKey } from '../../../../cluster/node/state-machine/catalog/keyspaces.ts'
+import { leavingMembersKey } from '../../../../cluster/node/state-machine/catalog/leaving-members.ts'
+import type { Request } from '../../../../cluster/wire/envelope/envelope.ts'
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import type { NodeId } from '../../../../foundation/ids.ts'
 import {
   encodeSettings,
   type KeyspaceSettings,
   settingsKey,
-} from '../../../ports/cluster/keyspace-settings.ts'
+} from '../../../../ports/cluster/keyspace-settings.ts'
 import { ask, write } from './ask.ts'
 import { overSeeds } from './over-seeds.ts'
 import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
