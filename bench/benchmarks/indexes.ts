@@ -165,7 +165,9 @@ function formatFigures(figures: readonly Figure[]): string {
     align: 'right' as const,
   }))
   const rows = figures.map(({ store, measured, baseline, inFlight, milliseconds, median, goal }) => [
-    ...[store, measured, baseline],
+    store,
+    measured,
+    baseline,
     ...[inFlight, milliseconds[1], milliseconds[0], median].map(formatNumber),
     `≤ ${goal}${median > goal ? ' (missed)' : ''}`,
   ])

@@ -32,7 +32,10 @@ await using services = await childProcesses(
     command: [
       process.execPath,
       join(import.meta.dirname, 'main.ts'),
-      ...['--port', String(port), '--way', values.way],
+      '--port',
+      String(port),
+      '--way',
+      values.way,
       ...cluster.addresses.flatMap((address) => ['--connect', address]),
     ],
     ready: () => fetch(`http://127.0.0.1:${port}/`),

@@ -72,12 +72,13 @@ describe.for(Object.keys(apps))('%s', (name) => {
     const get = await apps[name]!(setUp().limiter, false)
     const statuses: number[] = []
     const requests: Record<string, string>[] = [
-      ...[{ user: 'a' }, { user: 'a' }, { user: 'a' }],
-      ...[
-        { user: 'a', cost: '0' },
-        { user: 'b'.repeat(500), cost: '2' },
-        { user: 'b', cost: '-1' },
-      ],
+      { user: 'a' },
+      { user: 'a' },
+      { user: 'a' },
+
+      { user: 'a', cost: '0' },
+      { user: 'b'.repeat(500), cost: '2' },
+      { user: 'b', cost: '-1' },
     ]
     for (const headers of [...requests, { cost: '2' }, {}] as typeof requests)
       statuses.push((await get(headers)).status)

@@ -187,7 +187,11 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     const line = ['--workload', workloads, '--time-limit', `${seconds}`, '--store', store, '--json']
     const { stdout } = await machines.type([
       'test',
-      ...['--endpoints', connect, '--certificates', certificates, ...line],
+      '--endpoints',
+      connect,
+      '--certificates',
+      certificates,
+      ...line,
     ])
     return stdout
       .trim()

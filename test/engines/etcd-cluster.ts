@@ -207,12 +207,28 @@ export class EtcdCluster implements AsyncDisposable {
     const tls = this.#tls
     const clientUrl = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${clientPort}`
     return [
-      ...['--name', `member${member}`, '--data-dir', this.#directoryOf(member)],
-      ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
-      ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
-      ...['--initial-cluster', peerUrls.map((url, i) => `member${i}=${url}`).join(',')],
-      ...['--initial-cluster-state', state, '--initial-cluster-token', token],
-      ...['--logger', 'zap', '--log-level', 'error'],
+      '--name',
+      `member${member}`,
+      '--data-dir',
+      this.#directoryOf(member),
+      '--listen-client-urls',
+      clientUrl,
+      '--advertise-client-urls',
+      clientUrl,
+      '--listen-peer-urls',
+      peerUrl,
+      '--initial-advertise-peer-urls',
+      peerUrl,
+      '--initial-cluster',
+      peerUrls.map((url, i) => `member${i}=${url}`).join(','),
+      '--initial-cluster-state',
+      state,
+      '--initial-cluster-token',
+      token,
+      '--logger',
+      'zap',
+      '--log-level',
+      'error',
       ...(tls === undefined
         ? []
         : [

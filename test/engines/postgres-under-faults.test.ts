@@ -12,8 +12,20 @@ describe.runIf(requirePostgres())('a PostgreSQL of our own under faults', { time
     onTestFinished(() => rmSync(store, { recursive: true, force: true }))
     const run = async (seconds: string) => {
       const { stdout, stderr, code } = await runInProcess([
-        ...['test', '--engine', 'postgres', '--store', store, '--json'],
-        ...['--workload', 'cas-register', '--time-limit', seconds, '--nemesis-interval', '1', '--seed', '3'],
+        'test',
+        '--engine',
+        'postgres',
+        '--store',
+        store,
+        '--json',
+        '--workload',
+        'cas-register',
+        '--time-limit',
+        seconds,
+        '--nemesis-interval',
+        '1',
+        '--seed',
+        '3',
       ])
       // A busy machine may make too few calls in this time for a verdict.
       expect([0, 2], stderr).toContain(code)

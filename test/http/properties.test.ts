@@ -42,7 +42,12 @@ const known: Known = (parameter) => {
  * id is chosen by its program. Keyspaces that were created without settings have no placement of their own.
  */
 const hardToMeet = new Set([
-  ...['addMember', 'removeMember', 'promoteMember', 'getTrace', 'getTraceOfCluster', 'getPlacement'],
+  'addMember',
+  'removeMember',
+  'promoteMember',
+  'getTrace',
+  'getTraceOfCluster',
+  'getPlacement',
 ])
 
 interface Answer {

@@ -95,14 +95,26 @@ export class MysqlServers {
     const temporary = mkdtempSync(`${data}-tmp-`)
     chownToNobody(temporary)
     const common = [
-      ...['--no-defaults', `--datadir=${data}`, `--tmpdir=${temporary}`],
-      ...['--innodb-buffer-pool-size=16M', '--innodb-redo-log-capacity=8M', '--performance-schema=OFF'],
+      '--no-defaults',
+      `--datadir=${data}`,
+      `--tmpdir=${temporary}`,
+      '--innodb-buffer-pool-size=16M',
+      '--innodb-redo-log-capacity=8M',
+      '--performance-schema=OFF',
     ]
     await promisify(execFile)(...asNobody(mysqld, [...common, '--initialize-insecure']))
     const [program, args] = asNobody(mysqld, [
-      ...[...common, `--socket=${data}.socket`, `--init-file=${join(this.#directory, 'users.sql')}`],
-      ...[`--port=${this.#ports[node]}`, '--bind-address=127.0.0.1', '--mysqlx=OFF', '--skip-name-resolve'],
-      ...[`--server-id=${node + 1}`, '--gtid-mode=ON', '--enforce-gtid-consistency=ON', '--read-only=1'],
+      ...common,
+      `--socket=${data}.socket`,
+      `--init-file=${join(this.#directory, 'users.sql')}`,
+      `--port=${this.#ports[node]}`,
+      '--bind-address=127.0.0.1',
+      '--mysqlx=OFF',
+      '--skip-name-resolve',
+      `--server-id=${node + 1}`,
+      '--gtid-mode=ON',
+      '--enforce-gtid-consistency=ON',
+      '--read-only=1',
       '--log-bin-trust-function-creators=1',
     ])
     const server = new OwnedProcess({ program, args, logPath: `${data}.log`, onDeath: () => undefined })

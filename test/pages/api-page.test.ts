@@ -104,8 +104,15 @@ const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
   SimulatedProcess: ['abort'],
   SimulatedService: ['replace'],
   Simulation: [
-    ...['schedule', 'reschedule', 'cancel', 'record', 'recordMessage', 'aborted'],
-    ...['diskFaultStruck', 'mayDamage', 'scheduleTick'],
+    'schedule',
+    'reschedule',
+    'cancel',
+    'record',
+    'recordMessage',
+    'aborted',
+    'diskFaultStruck',
+    'mayDamage',
+    'scheduleTick',
   ],
 }
 

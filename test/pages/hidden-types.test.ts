@@ -5,7 +5,9 @@ import { readHiddenTypes } from './hidden-types.ts'
 /** Types that programs never need to name. */
 const ourOwn = [
   // The basis of `Cursor` and other branded types.
-  ...['Branded', 'Integer', 'Specification'],
+  'Branded',
+  'Integer',
+  'Specification',
   // An internal view of the types of `dure/crdt`, which only they can access.
   'View',
   // Only the runtime of `testDure` receives it.
@@ -13,20 +15,25 @@ const ourOwn = [
   // An alias for its type argument.
   'NotInferred',
   // Internal parts of the simulator, behind its exported types.
-  ...[
-    'Incarnation',
-    'Nemesis',
-    'NemesisCounts',
-    'ProcessClock',
-    'SeededRandom',
-    'SimulatedDisk',
-    'SimulationEvent',
-  ],
+
+  'Incarnation',
+  'Nemesis',
+  'NemesisCounts',
+  'ProcessClock',
+  'SeededRandom',
+  'SimulatedDisk',
+  'SimulationEvent',
   // The internal interface through which multi-database transactions are prepared.
   'SqlBranches',
   // The internal representations of histories and model states.
-  ...['IsolationArrays', 'KnownOrder'],
-  ...['ElementSet', 'Elements', 'Grant', 'GrownList', 'Holder', 'Registers'],
+  'IsolationArrays',
+  'KnownOrder',
+  'ElementSet',
+  'Elements',
+  'Grant',
+  'GrownList',
+  'Holder',
+  'Registers',
 ]
 
 test('a program can name every type that the package speaks of', () => {

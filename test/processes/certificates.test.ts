@@ -68,19 +68,21 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   const members = peers.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join()
   for (const node of [1, 2, 3]) {
     const given = parseNodeArguments([
-      ...[
-        '--node-id',
-        `${node}`,
-        '--cluster-id',
-        'shop',
-        '--directory',
-        join(directory, `${node}`),
-        '--members',
-        members,
-      ],
+      '--node-id',
+      `${node}`,
+      '--cluster-id',
+      'shop',
+      '--directory',
+      join(directory, `${node}`),
+      '--members',
+      members,
       // The first node serves HTTP on all addresses of the machine.
-      ...['--http', node === 1 ? `0.0.0.0:${http}` : `127.0.0.1:${(await freePorts(1))[0]}`],
-      ...['--initialize', '--found', '--certificates', certificates],
+      '--http',
+      node === 1 ? `0.0.0.0:${http}` : `127.0.0.1:${(await freePorts(1))[0]}`,
+      '--initialize',
+      '--found',
+      '--certificates',
+      certificates,
     ])
     running.push(
       await runNode(

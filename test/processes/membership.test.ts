@@ -202,11 +202,16 @@ function started(cluster: TestCluster, node: number): Promise<Ran> {
   const members = addressesOf({ ...layoutOf(3, cluster.basePort), members: [1, 2, 3, 4] })
   const args = [
     fileURLToPath(new URL('../../src/cli/node/main.ts', import.meta.url)),
-    ...['--node-id', String(node)],
-    ...['--cluster-id', clusterId],
-    ...['--directory', join(cluster.directory, `node-${node}`)],
-    ...['--members', members.map(({ node, peer }) => `${node}=${peer}`).join(',')],
-    ...['--http', members[node - 1]!.http],
+    '--node-id',
+    String(node),
+    '--cluster-id',
+    clusterId,
+    '--directory',
+    join(cluster.directory, `node-${node}`),
+    '--members',
+    members.map(({ node, peer }) => `${node}=${peer}`).join(','),
+    '--http',
+    members[node - 1]!.http,
   ]
   return new Promise((resolve) => {
     execFile(

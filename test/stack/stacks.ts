@@ -64,7 +64,11 @@ const nest = (version: string, jest: string, ...more: readonly string[]): Stack 
   guide: 'nestjs',
   packages: [
     ...['common', 'core', 'platform-express', 'testing'].map((name) => `@nestjs/${name}@${version}`),
-    ...['jest@30.5.2', 'ts-jest@29.4.15', '@types/jest@30.0.0', NODE_TYPES, ...more],
+    'jest@30.5.2',
+    'ts-jest@29.4.15',
+    '@types/jest@30.0.0',
+    NODE_TYPES,
+    ...more,
   ],
   scenario: nestServer(jest),
 })

@@ -49,8 +49,12 @@ export const folders: readonly Folder[] = [
   {
     path: 'src/cluster/node',
     may: [
-      ...[...base, 'src/runtime', 'src/protocols'],
-      ...['src/cluster/wire', 'src/cluster/storage', 'src/cluster/client'],
+      ...base,
+      'src/runtime',
+      'src/protocols',
+      'src/cluster/wire',
+      'src/cluster/storage',
+      'src/cluster/client',
     ],
   },
   // It runs nodes as child processes, and knows only what they print.

@@ -85,7 +85,9 @@ export class CassandraCluster implements AsyncDisposable {
     writeFileSync(join(directory, 'cassandra.yaml'), JSON.stringify(this.#settingsOf(node)))
     writeFileSync(join(directory, 'logback.xml'), LOGGING)
     const args = [
-      ...['-Xms1g', '-Xmx1g', '-XX:+UseParallelGC'],
+      '-Xms1g',
+      '-Xmx1g',
+      '-XX:+UseParallelGC',
       ...(isShortLived ? ['-XX:TieredStopAtLevel=1'] : []),
       ...OPENED.map((name) => `--add-opens=${name}=ALL-UNNAMED`),
       `-javaagent:${join(jars, readdirSync(jars).find((name) => name.startsWith('jamm-')) ?? 'jamm.jar')}`,
@@ -96,7 +98,9 @@ export class CassandraCluster implements AsyncDisposable {
       '-Dcassandra.skip_wait_for_gossip_to_settle=0',
       '-Dcassandra.ring_delay_ms=1000',
       '-Dchronicle.analytics.disable=true',
-      ...['-cp', join(jars, '*'), 'org.apache.cassandra.service.CassandraDaemon'],
+      '-cp',
+      join(jars, '*'),
+      'org.apache.cassandra.service.CassandraDaemon',
     ]
     const logPath = join(directory, 'cassandra.log')
     const server = new ServerProcess({ program: 'java', args, logPath })

@@ -57,14 +57,30 @@ export class EtcdContender implements Contender {
     this.#addresses = clientUrls.map((url) => new URL(url).host)
     for (let node = 0; node < NODES; node++) {
       const args = [
-        ...['--name', `node${node}`],
-        ...['--data-dir', join(this.#directory, `node${node}`)],
-        ...['--listen-client-urls', clientUrls[node]!, '--advertise-client-urls', clientUrls[node]!],
-        ...['--listen-peer-urls', peerUrls[node]!, '--initial-advertise-peer-urls', peerUrls[node]!],
-        ...['--initial-cluster', members, '--initial-cluster-state', 'new'],
-        ...['--initial-cluster-token', 'dure-bench'],
-        ...['--quota-backend-bytes', String(QUOTA_BYTES)],
-        ...['--logger', 'zap', '--log-level', 'warn'],
+        '--name',
+        `node${node}`,
+        '--data-dir',
+        join(this.#directory, `node${node}`),
+        '--listen-client-urls',
+        clientUrls[node]!,
+        '--advertise-client-urls',
+        clientUrls[node]!,
+        '--listen-peer-urls',
+        peerUrls[node]!,
+        '--initial-advertise-peer-urls',
+        peerUrls[node]!,
+        '--initial-cluster',
+        members,
+        '--initial-cluster-state',
+        'new',
+        '--initial-cluster-token',
+        'dure-bench',
+        '--quota-backend-bytes',
+        String(QUOTA_BYTES),
+        '--logger',
+        'zap',
+        '--log-level',
+        'warn',
       ]
       this.#nodes.push({ args, process: this.#spawn(node, args) })
     }

@@ -89,12 +89,18 @@ export class GrpcChannel {
     let headers = this.#headers.get(path)
     if (headers === undefined) {
       headers = [
-        ...[constants.HTTP2_HEADER_METHOD, 'POST'],
-        ...[constants.HTTP2_HEADER_SCHEME, 'http'],
-        ...[constants.HTTP2_HEADER_AUTHORITY, this.#authority],
-        ...[constants.HTTP2_HEADER_PATH, path],
-        ...[constants.HTTP2_HEADER_CONTENT_TYPE, 'application/grpc'],
-        ...[constants.HTTP2_HEADER_TE, 'trailers'],
+        constants.HTTP2_HEADER_METHOD,
+        'POST',
+        constants.HTTP2_HEADER_SCHEME,
+        'http',
+        constants.HTTP2_HEADER_AUTHORITY,
+        this.#authority,
+        constants.HTTP2_HEADER_PATH,
+        path,
+        constants.HTTP2_HEADER_CONTENT_TYPE,
+        'application/grpc',
+        constants.HTTP2_HEADER_TE,
+        'trailers',
       ]
       this.#headers.set(path, headers)
     }

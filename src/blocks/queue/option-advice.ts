@@ -14,7 +14,7 @@ const retries: Advice = {
     'retry',
     'maxRetries',
   ),
-  ...advising('pass "backoffMs" to queue.work', ...['backoff', 'retryDelay', 'retryBackoff']),
+  ...advising('pass "backoffMs" to queue.work', 'backoff', 'retryDelay', 'retryBackoff'),
 }
 
 export const foreignAddOptions: Advice = {

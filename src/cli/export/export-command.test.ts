@@ -63,21 +63,18 @@ const losingSnapshots = (times: number) => (): KeyValueStore => {
 
 test('import restores the bytes of every key and value', async () => {
   const values = [
-    ...[
-      '{"id":9007199254740993, "v":1.10,"10":1e400,"value":"}\\\\","x":1,"x":2}',
-      '18446744073709551615',
-      'null',
-    ],
-    ...[
-      '"\\ud800"',
-      '{\r\n "a": 1\n}',
-      ' 1 ',
-      '',
-      'plain "text"',
-      '\ufeff{}',
-      '\0',
-      Uint8Array.of(0xff, 0, 0xfe),
-    ],
+    '{"id":9007199254740993, "v":1.10,"10":1e400,"value":"}\\\\","x":1,"x":2}',
+    '18446744073709551615',
+    'null',
+
+    '"\\ud800"',
+    '{\r\n "a": 1\n}',
+    ' 1 ',
+    '',
+    'plain "text"',
+    '\ufeff{}',
+    '\0',
+    Uint8Array.of(0xff, 0, 0xfe),
   ]
   const keys = [
     '007',

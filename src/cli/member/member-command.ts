@@ -199,11 +199,16 @@ async function addElsewhere(
     `${node}=${peerAddress}`,
   ]
   const args = [
-    ...['--node-id', String(node)],
-    ...['--cluster-id', status.cluster_id],
-    ...['--directory', `./data/node-${node}`],
-    ...['--members', members.join(',')],
-    ...['--http', httpAddress ?? '127.0.0.1:8080'],
+    '--node-id',
+    String(node),
+    '--cluster-id',
+    status.cluster_id,
+    '--directory',
+    `./data/node-${node}`,
+    '--members',
+    members.join(','),
+    '--http',
+    httpAddress ?? '127.0.0.1:8080',
     '--join',
   ]
   if (options.json)

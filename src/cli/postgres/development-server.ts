@@ -85,9 +85,15 @@ async function initialize(options: ServerOptions, password: string): Promise<voi
   writeFileSync(passwordFile, password, { mode: 0o600 })
   chownToNobody(data, passwordFile)
   const { child, ended } = launch(options, 'initdb', [
-    ...['-D', pathForServer(directory, dataName), `--pwfile=${pathForServer(directory, passwordName)}`],
+    '-D',
+    pathForServer(directory, dataName),
+    `--pwfile=${pathForServer(directory, passwordName)}`,
     // C is the only locale that every system has.
-    ...['-U', USER, '--auth=scram-sha-256', '--encoding=UTF8', '--locale=C'],
+    '-U',
+    USER,
+    '--auth=scram-sha-256',
+    '--encoding=UTF8',
+    '--locale=C',
   ])
   const how = await ended
   removeSync(passwordFile)

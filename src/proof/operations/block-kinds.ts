@@ -283,6 +283,19 @@ const idempotencyKeys: DataKind = {
  * fencing-token check keeps state.
  */
 export const blockKinds = (): readonly DataKind[] => [
-  ...[queue, topic, saga, schedule, storedSchedule, limiter, cache, eventStore, projection, reservation],
-  ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex, blob],
+  queue,
+  topic,
+  saga,
+  schedule,
+  storedSchedule,
+  limiter,
+  cache,
+  eventStore,
+  projection,
+  reservation,
+  timeToLive,
+  fencingTokens(),
+  idempotencyKeys,
+  secondaryIndex,
+  blob,
 ]

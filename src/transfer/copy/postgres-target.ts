@@ -11,19 +11,23 @@ import type { PostgresTarget } from './target.ts'
 
 /** The internal key prefixes whose rows are meaningful only to the nodes of a Dure cluster, and not in PostgreSQL. */
 const CLUSTER_SPACES: ReadonlySet<string | undefined> = new Set([
-  ...['+user', '+first-user', '+once-of'],
-  ...['+link', '+link-state', '+linked', '+tag'],
-  ...[
-    '+keyspace',
-    '+partitions',
-    '+primary',
-    '+lost',
-    '+copies',
-    '+reader',
-    '+transaction',
-    '+pause',
-    '+sealed',
-  ],
+  '+user',
+  '+first-user',
+  '+once-of',
+  '+link',
+  '+link-state',
+  '+linked',
+  '+tag',
+
+  '+keyspace',
+  '+partitions',
+  '+primary',
+  '+lost',
+  '+copies',
+  '+reader',
+  '+transaction',
+  '+pause',
+  '+sealed',
 ])
 const NOTHING = new Uint8Array(0)
 

@@ -23,8 +23,16 @@ import { Checksum } from './checksum.ts'
  * write: nodes update them on their own, and a newly created cluster rewrites some of them.
  */
 const NODE_SPACES: ReadonlySet<string | undefined> = new Set([
-  ...['+copies', '+partitions', '+primary', '+pause', '+sealed', '+transaction', '+audit'],
-  ...['+link', '+link-state', '+linked'],
+  '+copies',
+  '+partitions',
+  '+primary',
+  '+pause',
+  '+sealed',
+  '+transaction',
+  '+audit',
+  '+link',
+  '+link-state',
+  '+linked',
 ])
 
 /** The maximum number of keyspaces that get their own checksum. All further keyspaces share one. */

@@ -36,11 +36,28 @@ export class Container {
     const env = environmentOf(sandbox)
     const own = [...container!.command!, ...(container!.args ?? [])].map((word) => expand(word, env))
     const line = [
-      ...['netns', 'exec', sandbox.networkNamespace],
-      ...['bwrap', '--unshare-pid', '--as-pid-1', '--info-fd', '3', '--dev', '/dev', '--proc', '/proc'],
+      'netns',
+      'exec',
+      sandbox.networkNamespace,
+      'bwrap',
+      '--unshare-pid',
+      '--as-pid-1',
+      '--info-fd',
+      '3',
+      '--dev',
+      '/dev',
+      '--proc',
+      '/proc',
       ...[...sandbox.mounts, ...IMAGE].flatMap((mount) => [...createParents(mount[2]!), ...mount]),
-      ...['--remount-ro', '/', '--chdir', '/opt/dure'],
-      ...['setpriv', `--reuid=${runAsUser}`, `--regid=${runAsGroup}`, '--clear-groups', '--no-new-privs'],
+      '--remount-ro',
+      '/',
+      '--chdir',
+      '/opt/dure',
+      'setpriv',
+      `--reuid=${runAsUser}`,
+      `--regid=${runAsGroup}`,
+      '--clear-groups',
+      '--no-new-privs',
       ...(command ?? own),
     ]
     this.#child = spawn('ip', line, { env, stdio: ['ignore', 'pipe', 'pipe', 'pipe'] })

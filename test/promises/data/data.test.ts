@@ -78,7 +78,9 @@ describe.concurrent('what 8c670ad wrote', () => {
     const { code, stderr } = await runInProcess([
       'restore',
       join(directory, 'backup'),
-      ...['--into', into, '--embedded'],
+      '--into',
+      into,
+      '--embedded',
     ])
     expect(code, stderr).toBe(0)
     await using dure = await open({ directory: into })

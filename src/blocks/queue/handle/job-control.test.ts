@@ -192,8 +192,14 @@ test.each([{}, { key: 'a' }, { idempotencyKey: 'one' }, { key: 'a', idempotencyK
         ({ state, progress }) => `${state} ${(progress as { attempt: number })?.attempt}`,
       )
       expect(seen.filter((each) => each !== 'waiting 1')).toEqual([
-        ...['delayed undefined', 'waiting undefined', 'running undefined', 'running 1', 'delayed 1'],
-        ...['running 1', 'running 2', 'done 2'],
+        'delayed undefined',
+        'waiting undefined',
+        'running undefined',
+        'running 1',
+        'delayed 1',
+        'running 1',
+        'running 2',
+        'done 2',
       ])
       expect([await job.cancel(), await job.retry()]).toEqual([false, false])
     }),

@@ -190,19 +190,24 @@ test('bad input is refused and stores nothing', () =>
     const { dure, schedules, store } = await setUp(processes)
     const put = schedules.put.bind(schedules) as (...all: unknown[]) => Promise<void>
     const whens = [
-      ...[
-        undefined,
-        '* * * * *',
-        {},
-        { cron: '0 0 31 2 *' },
-        { everyMs: 1 },
-        { everyMs: MINUTE, catchUp: 'all' },
-      ],
+      undefined,
+      '* * * * *',
+      {},
+      { cron: '0 0 31 2 *' },
+      { everyMs: 1 },
+      { everyMs: MINUTE, catchUp: 'all' },
       ...['Mars/Olympus', null, ''].map((timeZone) => ({ cron: '* * * * *', timeZone })),
     ]
     const options = [
-      ...[null, { catchUp: true }, { overlap: 'wait' }, { spreadMs: -1 }, { priority: 10 }, { key: 7 }],
-      ...[{ timeZone: 'UTC' }, { delayMs: 5 }, { expiresInMs: '1' }],
+      null,
+      { catchUp: true },
+      { overlap: 'wait' },
+      { spreadMs: -1 },
+      { priority: 10 },
+      { key: 7 },
+      { timeZone: 'UTC' },
+      { delayMs: 5 },
+      { expiresInMs: '1' },
     ]
     const calls = [
       ...[7, '', 'a\0', 'a'.repeat(101)].map((id) => () => put(id, EACH_MINUTE, 'x')),

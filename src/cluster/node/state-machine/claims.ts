@@ -16,8 +16,20 @@ import type { Work } from './work.ts'
  * not touch. Writes to these rows are authorized and audited by key and value, but a claim names only key ranges.
  */
 const RESERVED_PREFIXES: readonly Uint8Array[] = [
-  ...['+user', '+first-user', '+audit', '+keyspace', '+partitions', '+primary', '+copies'],
-  ...['+intent', '+reader', '+transaction', '+pause', '+sealed', '+shared', '+sharing'],
+  '+user',
+  '+first-user',
+  '+audit',
+  '+keyspace',
+  '+partitions',
+  '+primary',
+  '+copies',
+  '+intent',
+  '+reader',
+  '+transaction',
+  '+pause',
+  '+sealed',
+  '+shared',
+  '+sharing',
 ].map((space) => utf8(`${space}\0`))
 
 interface ClaimDependencies {

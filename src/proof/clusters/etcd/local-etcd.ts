@@ -191,12 +191,24 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     for (const [i, node] of names.entries()) {
       const endpoint = `127.0.0.1:${ports[i]}`
       const args = [
-        ...['--name', node, '--data-dir', join(this.#data, `node-${node}`)],
-        ...['--listen-client-urls', `http://${endpoint}`, '--advertise-client-urls', `http://${endpoint}`],
-        ...['--listen-peer-urls', `http://127.0.0.1:${ports[nodes + i]}`],
-        ...['--initial-advertise-peer-urls', `http://127.0.0.1:${this.#proxies[i]!.port}`],
-        ...['--initial-cluster', everybody, '--initial-cluster-state', 'new'],
-        ...['--logger', 'zap'],
+        '--name',
+        node,
+        '--data-dir',
+        join(this.#data, `node-${node}`),
+        '--listen-client-urls',
+        `http://${endpoint}`,
+        '--advertise-client-urls',
+        `http://${endpoint}`,
+        '--listen-peer-urls',
+        `http://127.0.0.1:${ports[nodes + i]}`,
+        '--initial-advertise-peer-urls',
+        `http://127.0.0.1:${this.#proxies[i]!.port}`,
+        '--initial-cluster',
+        everybody,
+        '--initial-cluster-state',
+        'new',
+        '--logger',
+        'zap',
       ]
       const process = new OwnedProcess({
         program,

@@ -118,10 +118,19 @@ export class TestMariadb implements AsyncDisposable {
       chownToNobody(place)
       const data = join(place, 'data')
       const [file, args] = asNobody(server, [
-        ...[...directoryOptions(data), `--socket=${join(place, 'socket')}`],
-        ...[`--port=${port}`, '--bind-address=127.0.0.1', '--skip-name-resolve', `--init-file=${users}`],
-        ...[`--server-id=${index + 1}`, '--log-bin=bin', '--log-slave-updates', '--gtid-strict-mode=1'],
-        ...['--innodb-buffer-pool-size=16M', '--innodb-log-file-size=8M', '--slave-net-timeout=5'],
+        ...directoryOptions(data),
+        `--socket=${join(place, 'socket')}`,
+        `--port=${port}`,
+        '--bind-address=127.0.0.1',
+        '--skip-name-resolve',
+        `--init-file=${users}`,
+        `--server-id=${index + 1}`,
+        '--log-bin=bin',
+        '--log-slave-updates',
+        '--gtid-strict-mode=1',
+        '--innodb-buffer-pool-size=16M',
+        '--innodb-log-file-size=8M',
+        '--slave-net-timeout=5',
         // Start read-only, because the server does not know yet whether it is the primary.
         '--read-only=1',
       ])

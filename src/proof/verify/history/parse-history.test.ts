@@ -55,7 +55,9 @@ describe('histories of other projects', () => {
       const { bytes } = byName.get(name)!
       const history = parseHistory(bytes, { fileName: name })
       expect([streamHistory(bytes).format, history.events.length, pairEvents(history).length], name).toEqual([
-        ...[format, events, operations],
+        format,
+        events,
+        operations,
       ])
     }
     for (const { name, bytes } of histories)

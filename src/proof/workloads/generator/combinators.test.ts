@@ -68,7 +68,11 @@ describe('a generator', () => {
       endOf: (call) => ends[call]!,
     })
     expect(calls.map(({ worker, request }) => `${request.f} by ${worker}`)).toEqual([
-      ...['a by 0', 'b by 1', 'c by 0', 'b by 1', 'b by 1'],
+      'a by 0',
+      'b by 1',
+      'c by 0',
+      'b by 1',
+      'b by 1',
     ])
     expect(calls[3]!.atMs - calls[1]!.atMs).toBeGreaterThanOrEqual(500)
     expect(isDone).toBe(true)

@@ -5,7 +5,18 @@ import type { HistoryValue } from '../event.ts'
  * keywords rather than strings, because Jepsen's tools expect that.
  */
 const microOperations: ReadonlySet<unknown> = new Set([
-  ...['r', 'w', 'read', 'write', 'append', 'add', 'cas', 'inc', 'send', 'poll', 'assign', 'subscribe'],
+  'r',
+  'w',
+  'read',
+  'write',
+  'append',
+  'add',
+  'cas',
+  'inc',
+  'send',
+  'poll',
+  'assign',
+  'subscribe',
 ])
 
 /** A value as EDN that reads back as the same value, and that Jepsen's tools understand. */

@@ -19,8 +19,17 @@ function told(...chunks: readonly string[]): readonly string[] {
 const text =
   'w 0 10\r\nw 1 2\n\n-----\n r  1\t2 \n=====\nr 0 10\n-----\nw 12345678901234567890 9007199254740991'
 const lines = [
-  ...['session 0', 'transaction 0', 'w 0 10', 'w 1 2', 'transaction 2', 'r 1 2'],
-  ...['session 1', 'transaction 4', 'r 0 10', 'transaction 6', 'w 12345678901234567890 9007199254740991'],
+  'session 0',
+  'transaction 0',
+  'w 0 10',
+  'w 1 2',
+  'transaction 2',
+  'r 1 2',
+  'session 1',
+  'transaction 4',
+  'r 0 10',
+  'transaction 6',
+  'w 12345678901234567890 9007199254740991',
 ]
 
 describe('sessions of transactions as text', () => {
@@ -32,7 +41,12 @@ describe('sessions of transactions as text', () => {
 
   it('have no empty sessions and transactions', () => {
     expect(told('=====\n-----\n-----\nw 1 1\n-----\n=====\n=====\n-\nr 1 1\n')).toEqual([
-      ...['session 0', 'transaction 0', 'w 1 1', 'session 1', 'transaction 2', 'r 1 1'],
+      'session 0',
+      'transaction 0',
+      'w 1 1',
+      'session 1',
+      'transaction 2',
+      'r 1 1',
     ])
   })
 
@@ -104,8 +118,17 @@ describe('operations that name their session and transaction', () => {
 
   it('are put together, wherever the text is cut', () => {
     const lines = [
-      ...['session 7', 'transaction 0', 'w 1 5', 'r 2 0', 'transaction 2', 'r 1 5'],
-      ...['session 8', 'transaction 4', 'w 2 6', 'r 1 18446744073709551615', 'aborted 6: w 1 9'],
+      'session 7',
+      'transaction 0',
+      'w 1 5',
+      'r 2 0',
+      'transaction 2',
+      'r 1 5',
+      'session 8',
+      'transaction 4',
+      'w 2 6',
+      'r 1 18446744073709551615',
+      'aborted 6: w 1 9',
     ]
     expect(told(mixed)).toEqual(lines)
     expect(told(...mixed)).toEqual(lines)

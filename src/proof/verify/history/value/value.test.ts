@@ -19,22 +19,26 @@ describe('values of a history', () => {
 
   it('do not mix numbers with texts, lists with sets, or one list with several', () => {
     const different: HistoryValue[] = [
-      ...[
-        1,
-        '1',
-        [1],
-        [[1]],
-        new Set([1]),
-        new Map([[1, 1]]),
-        true,
-        'true',
-        null,
-        'nil',
-        [],
-        new Set<number>(),
-        new Map(),
-      ],
-      ...[[1, 2], [12], ['1 2'], ['1', '2'], ['a', 'b'], ['a" "b'], ['a', ['b']]],
+      1,
+      '1',
+      [1],
+      [[1]],
+      new Set([1]),
+      new Map([[1, 1]]),
+      true,
+      'true',
+      null,
+      'nil',
+      [],
+      new Set<number>(),
+      new Map(),
+      [1, 2],
+      [12],
+      ['1 2'],
+      ['1', '2'],
+      ['a', 'b'],
+      ['a" "b'],
+      ['a', ['b']],
     ]
     expect(new Set(different.map(valueKey)).size).toBe(different.length)
   })
