@@ -60,7 +60,7 @@ export async function tour({ api, audit, services }: Shop, signal: NodeJS.Signal
 
   say('\n2. The payment service is killed. Alice still orders a teapot.')
   await payment.stop(signal)
-  const teapot = await place({ 'pottery/teapot': 1 })
+  const teapot = await place({ 'ceramics/teapot': 1 })
   say(`   The order is accepted and ${teapot.state}. Its saga retries the charge.`)
 
   say('\n3. Meanwhile she writes a review. It is stored at once, and the search index catches up.')
@@ -78,7 +78,7 @@ export async function tour({ api, audit, services }: Shop, signal: NodeJS.Signal
   await showEnd(teapot)
 
   say('\n5. She orders a cup and three moon jars. There are only two jars, so the held cup is released.')
-  await showEnd(await place({ 'pottery/cup': 1, 'pottery/moon-jar': 3 }))
+  await showEnd(await place({ 'ceramics/cup': 1, 'ceramics/moon-jar': 3 }))
 
   say('\n6. She sends tea to Tromsø. The carrier refuses it after she has paid, so the saga refunds her.')
   await showEnd(await place({ 'tea/green': 1 }, 'NO/Tromsø'))

@@ -7,7 +7,7 @@ import { sampleProducts } from '../demo/sample-data.ts'
 await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1 })
 const dure = await cluster.open()
 const products = await Products.open(dure)
-for (const sku of ['books/tea', 'books/notebook', 'pottery/teapot', 'tea/green', 'tea/barley'])
+for (const sku of ['gifts/tea-book', 'gifts/notebook', 'ceramics/teapot', 'tea/green', 'tea/barley'])
   await products.save(sku, sampleProducts[sku]!)
 await products.remove('tea/barley')
 // Any replica may answer a search, so give them time to catch up.
@@ -21,7 +21,7 @@ async function show(search: ProductSearch): Promise<void> {
 console.log('Each change has its event:')
 for await (const { data } of productEvents(dure).read({ follow: false }))
   console.log(`  ${data.type} ${data.sku}`)
-console.log('Books, from one partition:')
-await show({ category: 'books' })
+console.log('Gifts, from one partition:')
+await show({ category: 'gifts' })
 console.log('"tea", from all partitions:')
 await show({ q: 'tea' })

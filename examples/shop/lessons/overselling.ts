@@ -5,7 +5,7 @@ import { auditStock, type Correction } from './audit-stock.ts'
 import { EventualStock } from './eventual-stock.ts'
 import { StrongStock } from './strong-stock.ts'
 
-const SKU = 'pottery/teapot'
+const SKU = 'ceramics/teapot'
 
 await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1 })
 const dure = await cluster.open()

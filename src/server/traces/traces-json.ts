@@ -25,11 +25,9 @@ const summary = z.object({
   spans: z.int(),
   error: z.string().nullable().meta({ description: 'The location and message of the first failure.' }),
   finding: z.string().meta({ description: 'Where the error originated, or where the time was spent.' }),
-  finding_parts: findingParts
-    .optional()
-    .meta({
-      description: 'The values in `finding`, for a client that translates it. Older nodes omit them.',
-    }),
+  finding_parts: findingParts.optional().meta({
+    description: 'The values in `finding`, for a client that translates it. Older nodes omit them.',
+  }),
   found_in: z.string().meta({ description: 'The `span_id` of the span that the finding is about.' }),
   failure: z
     .object({ service: z.string(), message: z.string(), started_ms: z.number(), took_ms: z.number() })

@@ -75,7 +75,7 @@ test('the audit raises no false alarm while orders run and an account is erased'
   const verdicts = new Set<string>()
   for (let i = 0; i < 40; i++) {
     if (i < 10)
-      await shop.place(`o-${i}`, { 'tea/green': 1, 'pottery/moon-jar': 1 }, i % 3 ? 'NO/Tromsø' : 'KR/Seoul')
+      await shop.place(`o-${i}`, { 'tea/green': 1, 'ceramics/moon-jar': 1 }, i % 3 ? 'NO/Tromsø' : 'KR/Seoul')
     if (i === 10) await shop.api('DELETE', '/customers/alice')
     verdicts.add((await shop.audit.check()).verdict)
     if (i > 20) await shop.dure.advance(500)

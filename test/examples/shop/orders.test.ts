@@ -10,8 +10,8 @@ import { testShop } from './in-process.ts'
 const TEA = { 'tea/green': 1 }
 
 test.for([
-  { reason: 'sold-out', items: { ...TEA, 'pottery/moon-jar': 3 }, city: 'KR/Seoul' },
-  { reason: 'insufficient-funds', items: { ...TEA, 'pottery/teapot': 14 }, city: 'KR/Seoul' },
+  { reason: 'sold-out', items: { ...TEA, 'ceramics/moon-jar': 3 }, city: 'KR/Seoul' },
+  { reason: 'insufficient-funds', items: { ...TEA, 'ceramics/teapot': 14 }, city: 'KR/Seoul' },
   { reason: 'undeliverable', items: TEA, city: 'NO/Tromsø' },
 ])(
   'an order that is refused as $reason leaves the money and the stock unchanged',

@@ -4,7 +4,10 @@ import { catalogueService } from '../../../examples/shop/catalogue/catalogue-ser
 import { type ProductSearch, Products } from '../../../examples/shop/catalogue/products.ts'
 import { productEvents } from '../../../examples/shop/common/contract.ts'
 import { jsonClient } from '../../../examples/shop/common/json-client.ts'
+import { sampleProducts } from '../../../examples/shop/demo/sample-data.ts'
 import { Customers } from '../../../examples/shop/user/customers.ts'
+import { partitionsKey } from '../../../src/ports/cluster/split-settings.ts'
+import { decodeMap, partitionOf } from '../../../src/protocols/partitions/partition-map.ts'
 
 test('each change of a product has its event, and a search shows the cheapest first', async ({
   onTestFailed,
@@ -58,4 +61,13 @@ test('a catalogue that starts while no side has a majority finds the products', 
   const { app } = await catalogueService(await cluster.open())
   const page = await jsonClient(app.request)('GET', '/products')
   expect(page).toMatchObject({ products: skus.map((sku) => ({ sku })), missing: [] })
+})
+
+test('the sample products fill all four partitions', async ({ onTestFailed }) => {
+  await using cluster = await testCluster({ nodes: 1, simulated: true, seed: 1, onTestFailed })
+  const dure = await cluster.open()
+  await Products.open(dure)
+  const map = decodeMap((await dure.store.get(partitionsKey('shop-products'))).value!)!
+  const ids = Object.keys(sampleProducts).map((sku) => partitionOf(map, Buffer.from(sku), 0).id)
+  expect(new Set(ids).size).toBe(4)
 })

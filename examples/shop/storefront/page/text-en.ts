@@ -13,7 +13,7 @@ export const en = {
     search: 'Search products',
     category: 'Category',
     all: 'All categories',
-    categories: { tea: 'Tea', pottery: 'Pottery', sweets: 'Sweets', books: 'Books' },
+    categories: { tea: 'Tea', ceramics: 'Ceramics', desserts: 'Desserts', gifts: 'Gifts' },
     left: (count: number): string => (count === 0 ? 'sold out' : `${count} left`),
     add: (name: string): string => `Add ${name} to the cart`,
     none: 'No product matches.',

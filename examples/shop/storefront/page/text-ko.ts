@@ -15,7 +15,7 @@ export const ko: typeof en = {
     search: '상품 검색',
     category: '카테고리',
     all: '모든 카테고리',
-    categories: { tea: '차', pottery: '도자기', sweets: '다과', books: '책' },
+    categories: { tea: '차', ceramics: '도자기', desserts: '다과', gifts: '선물' },
     left: (count) => (count === 0 ? '품절' : `재고 ${count}개`),
     add: (name) => `${name} 장바구니에 담기`,
     none: '일치하는 상품이 없습니다.',
