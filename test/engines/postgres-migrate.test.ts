@@ -6,7 +6,7 @@ import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { IndexKeys } from '../../src/ports/key-value/change-marks.ts'
-import { openRelease } from '../promises/release/release.ts'
+import { type Commit, openRelease, releasesWithBlocks } from '../promises/release/release.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -24,7 +24,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
   }
 
   /** A process of an earlier release, which creates the schema in its revision. */
-  async function openOld(schema: string, commit: 'df238f8' | '3f3a729' = 'df238f8'): Promise<Dure> {
+  async function openOld(schema: string, commit: Commit = 'df238f8'): Promise<Dure> {
     const release = openRelease(commit)
     const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
     const dure = await (await release.load()).open({ engine })
@@ -100,7 +100,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
   })
 
-  test.for(['df238f8', '3f3a729'] as const)(
+  test.for(releasesWithBlocks)(
     'the schema of %s is upgraded under load, without a failed call or a deadlock',
     async (commit) => {
       const schema = `loaded_${commit}`

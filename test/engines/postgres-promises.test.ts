@@ -14,8 +14,17 @@ import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 /** Expiry follows the server's clock. This moves all stored times, as if the dump had been written five minutes ago. */
 const MOVE_TIMES = `
-do $$ declare shift interval := (select now() - interval '5 minutes' - max(at) from dure.client);
+do $$ declare
+  written timestamptz := (select max(at) from dure.client);
+  shift interval;
 begin
+  -- Later revisions record the batches of clients in another table.
+  if to_regclass('dure.last_batch') is not null then
+    written := greatest(written, (select max(at) from dure.last_batch));
+    update dure.last_batch set at = at + (now() - interval '5 minutes' - written);
+  end if;
+  assert written is not null, 'the dump records the time of its last write';
+  shift := now() - interval '5 minutes' - written;
   update dure.entry set due = due + shift;
   update dure.lease set due = due + shift;
   update dure.answer set due = due + shift;

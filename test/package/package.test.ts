@@ -346,7 +346,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('formats', { declaration: true })
   })
 
-  test.for(['8c670ad', 'df238f8', '3f3a729'])(
+  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef'])(
     'compiles and runs the programs written for release %s',
     async (commit) => {
       const programs = join(root, 'test/promises/programs', commit)

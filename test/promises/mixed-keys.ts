@@ -7,7 +7,7 @@ import { eventually, waitMs } from './eventually.ts'
 const KEYS = ['a', 'b', 'c']
 const JOBS_PER_ROUND = 6
 
-/** Producers and workers of `3f3a729` and of today share jobs with keys, debounce keys and idempotency keys, and sagas with keys. */
+/** Producers and workers of a release and of today share jobs with keys, debounce keys and idempotency keys, and sagas with keys. */
 export async function mixedKeys(released: Dure, today: Dure): Promise<void> {
   await Promise.all([
     shareLimit([released, today], 1),
@@ -39,7 +39,7 @@ async function shareLimit(clients: readonly Dure[], concurrency: number): Promis
   const add = async (count: number) => {
     for (const end = added + count; added < end; added++) {
       await Promise.all(KEYS.map((key, at) => queues[(added + at) % 2]!.add(added, { key })))
-      // The release orders jobs by the millisecond in which they were added.
+      // `3f3a729` orders jobs by the millisecond in which they were added.
       await setTimeout(2)
     }
   }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { open } from '../../src/entries/index.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitMs } from './eventually.ts'
-import { openRelease } from './release/release.ts'
+import { openRelease, releasesWithKeys } from './release/release.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 const KINDS = {
@@ -12,12 +12,18 @@ const KINDS = {
   leaderless: { copies: 2, write: 2, read: 1 },
 } as const
 
-test.for(['3f3a729', 'today'])(
-  'clients of 3f3a729 and today read every kind of keyspace from nodes of %s',
+test.for([...releasesWithKeys, 'today'] as const)(
+  'clients of earlier releases and of today read every kind of keyspace from nodes of %s',
   async (nodes) => {
-    const release = openRelease('3f3a729')
-    await using cluster = await ProcessCluster.start(nodes === 'today' ? {} : { program: release.program })
-    await using released = await (await release.load()).open({ connect: cluster.addresses })
+    await using cluster = await ProcessCluster.start(
+      nodes === 'today' ? {} : { program: openRelease(nodes).program },
+    )
+    await using cleanup = new AsyncDisposableStack()
+    const released: Dure[] = []
+    for (const commit of releasesWithKeys)
+      released.push(
+        cleanup.use(await (await openRelease(commit).load()).open({ connect: cluster.addresses })),
+      )
     await using today = await open({ connect: cluster.addresses })
     const call = { timeoutMs: waitMs }
 
@@ -29,8 +35,9 @@ test.for(['3f3a729', 'today'])(
       const reads = [
         await data.getMany(KEYS, call),
         await data.getMany(KEYS, { session, consistency: 'read-your-writes', ...call }),
-        await Promise.all(KEYS.map((key) => released.keyspace(name).get(key, call))),
       ]
+      for (const old of released)
+        reads.push(await Promise.all(KEYS.map((key) => old.keyspace<string>(name).get(key, call))))
       for (const entries of reads)
         expect(
           entries.map(({ value }) => value),

@@ -4,7 +4,7 @@ import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { completeIndex, documentPipeline, idsOf, rowsWith } from '../blocks/saga-runs-suite.ts'
 import { eventually, waitMs } from './eventually.ts'
-import { openRelease, releasesWithBlocks } from './release/release.ts'
+import { openRelease, releasesWithBlocks, releasesWithKeys } from './release/release.ts'
 
 const newestFirst = true
 
@@ -16,18 +16,20 @@ test('list and purge find the runs that earlier releases write', { timeout: 120_
     const name = `of-${commit}`
     const [saga, oldSaga] = [dure.saga(name, () => 1), old.saga(name, () => 1)]
     const hasSentinel = async () => (await dure.store.get(sentinelKey(name))).exists
+    // A release without the index of runs invalidates it. Later releases maintain it.
+    const keepsIndex = commit !== 'df238f8' && commit !== '3f3a729'
     await completeIndex(dure, name)
-    await oldSaga.start(null, { id: 'a', ...(commit === '3f3a729' && { key: 'acme' }) })
+    await oldSaga.start(null, { id: 'a', ...(commit !== 'df238f8' && { key: 'acme' }) })
     expect(await idsOf(saga, { newestFirst })).toEqual(['a'])
     {
       await using _worker = await saga.work()
       await saga.get('a').result({ waitMs })
-      expect(await hasSentinel()).toBe(false)
+      expect(await hasSentinel()).toBe(keepsIndex)
     }
     await completeIndex(dure, name)
     {
       await using _worker = await oldSaga.work()
-      await eventually(hasSentinel).toEqual(false)
+      await eventually(hasSentinel).toEqual(keepsIndex)
       await (await saga.start(null, { id: 'b' })).result({ waitMs })
     }
     expect(await idsOf(saga, { newestFirst, state: 'done' })).toEqual(['b', 'a'])
@@ -36,14 +38,16 @@ test('list and purge find the runs that earlier releases write', { timeout: 120_
     expect(await rowsWith(dure, `${name}\0list\0\0running`)).toEqual([])
   }
 
-  await using old = await (await openRelease('3f3a729').load()).open({ connect: cluster.addresses })
-  await using app = await documentPipeline(old)
-  const purge = (name: string, key: string) => dure.saga(name, () => {}).purge({ key })
-  const run = await app.parent.start({ text: 'SECRET', end: 'wait' }, { id: 'a', key: 'SECRET' })
-  await eventually(() => run.state()).toMatchObject({ waitsFor: ['go'] })
-  expect(await purge('doc-child', 'child SECRET')).toMatchObject({ runs: 0, kept: [{ id: 'a/child' }] })
-  await run.send('go')
-  await run.result({ waitMs })
-  expect(await purge('doc-parent', 'SECRET')).toEqual({ runs: 2, jobs: 2, kept: [] })
-  expect(await rowsWith(dure, 'SECRET')).toEqual([])
+  for (const commit of releasesWithKeys) {
+    await using old = await (await openRelease(commit).load()).open({ connect: cluster.addresses })
+    await using app = await documentPipeline(old)
+    const purge = (name: string, key: string) => dure.saga(name, () => {}).purge({ key })
+    const run = await app.parent.start({ text: 'SECRET', end: 'wait' }, { id: 'a', key: 'SECRET' })
+    await eventually(() => run.state()).toMatchObject({ waitsFor: ['go'] })
+    expect(await purge('doc-child', 'child SECRET')).toMatchObject({ runs: 0, kept: [{ id: 'a/child' }] })
+    await run.send('go')
+    await run.result({ waitMs })
+    expect(await purge('doc-parent', 'SECRET')).toEqual({ runs: 2, jobs: 2, kept: [] })
+    expect(await rowsWith(dure, 'SECRET')).toEqual([])
+  }
 })

@@ -2,6 +2,7 @@ import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
 import { EMPTY, latch } from '../blocks/queue-suite.ts'
 import { eventually, waitMs } from './eventually.ts'
+import { mixedBlobsAndRepairs } from './mixed-blobs-and-repairs.ts'
 import { mixedKeys } from './mixed-keys.ts'
 import type { Commit } from './release/release.ts'
 
@@ -12,9 +13,13 @@ const CONCURRENCY = 5
 export async function mixedWorkers(commit: Commit, released: Dure, today: Dure): Promise<void> {
   await shareBacklog(commit, released, today)
   await shareDeadLetters(released, today)
-  if (commit !== 'df238f8') return mixedKeys(released, today)
-  await leaveKeyedJobs(released, today)
-  await sendToRunningSagas(released, today)
+  if (commit === 'df238f8') {
+    await leaveKeyedJobs(released, today)
+    await sendToRunningSagas(released, today)
+    return
+  }
+  await mixedKeys(released, today)
+  if (commit !== '3f3a729') await mixedBlobsAndRepairs(released, today)
 }
 
 /** Without a fault, no handler may be called twice. */

@@ -9,74 +9,83 @@ import { openRelease } from './release/release.ts'
 const JOBS_PER_STEP = 40
 const BACKLOG_MAX = 100
 
-test('three nodes of df238f8 are upgraded one by one while workers run jobs, and each job is completed once', async () => {
-  const release = openRelease('df238f8')
-  const upgraded = new Set<number>()
-  await using cluster = await ProcessCluster.start({
-    programOf: (node) => (upgraded.has(node) ? undefined : release.program),
-  })
-  const versionsInUse = async () =>
-    (await Promise.all(cluster.nodes.map((node) => cluster.status(node)))).map(
-      (status) => status.protocol_version,
-    )
-  await eventually(versionsInUse).toEqual([9, 9, 9])
+test.for([
+  ['df238f8', 9],
+  ['d0fd73ef', 12],
+] as const)(
+  'three nodes of %s are upgraded one by one while workers run jobs, and each job is completed once',
+  async ([commit, protocolVersion]) => {
+    const release = openRelease(commit)
+    const upgraded = new Set<number>()
+    await using cluster = await ProcessCluster.start({
+      programOf: (node) => (upgraded.has(node) ? undefined : release.program),
+    })
+    const versionsInUse = async () =>
+      (await Promise.all(cluster.nodes.map((node) => cluster.status(node)))).map(
+        (status) => status.protocol_version,
+      )
+    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => protocolVersion))
 
-  await using first = await open({ connect: cluster.addresses })
-  await using second = await open({ connect: cluster.addresses })
-  const completed = new Set<string>()
-  const work = (dure: Dure) => {
-    const completions = dure.keyspace<number>('completions')
-    return dure.queue<string>('jobs').work(
-      async (job) => {
-        await dure.transact(async (tx) => {
-          tx.put(completions, job.data, ((await tx.get(completions, job.data)).value ?? 0) + 1)
-          tx.confirm(job)
-        })
-        completed.add(job.data)
-      },
-      { concurrency: 8 },
-    )
-  }
-  await using _firstWorker = await work(first)
-  await using _secondWorker = await work(second)
+    await using first = await open({ connect: cluster.addresses })
+    await using second = await open({ connect: cluster.addresses })
+    const completed = new Set<string>()
+    const work = (dure: Dure) => {
+      const completions = dure.keyspace<number>('completions')
+      return dure.queue<string>('jobs').work(
+        async (job) => {
+          await dure.transact(async (tx) => {
+            tx.put(completions, job.data, ((await tx.get(completions, job.data)).value ?? 0) + 1)
+            tx.confirm(job)
+          })
+          completed.add(job.data)
+        },
+        { concurrency: 8 },
+      )
+    }
+    await using _firstWorker = await work(first)
+    await using _secondWorker = await work(second)
 
-  const jobs = first.queue<string>('jobs')
-  const added: string[] = []
-  const producer = new AbortController()
-  const producing = (async () => {
-    while (!producer.signal.aborted) {
-      if (added.length - completed.size < BACKLOG_MAX) {
-        const ids = Array.from({ length: 5 }, (_, i) => `job ${added.length + i}`)
-        await Promise.all(ids.map((id) => jobs.add(id, { timeoutMs: 30_000 })))
-        added.push(...ids)
+    const jobs = first.queue<string>('jobs')
+    const added: string[] = []
+    const producer = new AbortController()
+    const producing = (async () => {
+      while (!producer.signal.aborted) {
+        if (added.length - completed.size < BACKLOG_MAX) {
+          const ids = Array.from({ length: 5 }, (_, i) => `job ${added.length + i}`)
+          await Promise.all(ids.map((id) => jobs.add(id, { timeoutMs: 30_000 })))
+          added.push(...ids)
+        }
+        await new Promise((resolve) => setTimeout(resolve, 20))
       }
-      await new Promise((resolve) => setTimeout(resolve, 20))
+    })()
+    const progress = () => {
+      const before = completed.size
+      return Promise.race([
+        producing,
+        eventually(() => completed.size - before >= JOBS_PER_STEP).toEqual(true),
+      ])
     }
-  })()
-  const progress = () => {
-    const before = completed.size
-    return Promise.race([producing, eventually(() => completed.size - before >= JOBS_PER_STEP).toEqual(true)])
-  }
 
-  try {
-    for (const node of cluster.nodes) {
+    try {
+      for (const node of cluster.nodes) {
+        await progress()
+        await cluster.stop(node)
+        upgraded.add(node)
+        await cluster.start(node)
+      }
+      await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSION_MAX))
+      // A client asks for the protocol version once a second, and from then on the state machine applies its claims.
+      await new Promise((resolve) => setTimeout(resolve, 1_100))
       await progress()
-      await cluster.stop(node)
-      upgraded.add(node)
-      await cluster.start(node)
+    } finally {
+      producer.abort()
+      await producing
     }
-    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSION_MAX))
-    // A client asks for the protocol version once a second, and from then on the state machine applies its claims.
-    await new Promise((resolve) => setTimeout(resolve, 1_100))
-    await progress()
-  } finally {
-    producer.abort()
-    await producing
-  }
 
-  await eventually(() => jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
-  const counts: Record<string, number> = {}
-  for await (const { key, value } of first.keyspace<number>('completions').list()) counts[key] = value
-  expect(counts).toEqual(Object.fromEntries(added.map((id) => [id, 1])))
-  await cluster.agreed()
-})
+    await eventually(() => jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
+    const counts: Record<string, number> = {}
+    for await (const { key, value } of first.keyspace<number>('completions').list()) counts[key] = value
+    expect(counts).toEqual(Object.fromEntries(added.map((id) => [id, 1])))
+    await cluster.agreed()
+  },
+)

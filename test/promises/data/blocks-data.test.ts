@@ -1,14 +1,18 @@
 import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
 import { open } from '../../../src/entries/index.ts'
+import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { unpackDirectory } from '../packed-directory.ts'
 import { releasesWithBlocks } from '../release/release.ts'
+import { hasStudio } from './applications.ts'
+import { finishLinks } from './finish-links.ts'
 import { finishWork } from './finish-work.ts'
+import { WRITTEN_AT_MS } from './shop.ts'
 
 // Not concurrent: together these tests saturate the event loop, and calls time out on a busy machine.
 describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
@@ -20,7 +24,11 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
   afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
   test('in the directory of a single process', async () => {
-    await using dure = await open({ directory: join(directory, 'embedded') })
+    // From `d0fd73ef` on, TTLs pass while a directory is closed. It is opened five minutes after it was written.
+    const clock = vi.spyOn(nodeClock, 'wallMs').mockReturnValue(WRITTEN_AT_MS + 5 * 60_000)
+    await using dure = await open({ directory: join(directory, 'embedded') }).finally(() =>
+      clock.mockRestore(),
+    )
     await finishWork(commit, dure.store, { isSplit: true })
   })
 
@@ -32,7 +40,7 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
       await cluster.up()
       const nodes = addressesOf(layoutOf(3, cluster.basePort))
       await using dure = await open({ connect: nodes.map(({ peer }) => peer) })
-      await finishWork(commit, dure.store, { isSplit: true })
+      await finishWork(commit, dure.store, { isSplit: true, isCluster: true })
     } finally {
       await cluster.dispose()
     }
@@ -44,6 +52,11 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
     const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
     expect(code, stderr).toBe(0)
     await using dure = await open({ directory: into })
-    await finishWork(commit, dure.store, { isSplit: true })
+    await finishWork(commit, dure.store, { isSplit: true, isRestored: true })
   })
+
+  if (hasStudio(commit))
+    test.for(['directory', 'backup'] as const)('in two linked clusters, one of them from its %s', (source) =>
+      finishLinks(join(directory, 'links'), source),
+    )
 })

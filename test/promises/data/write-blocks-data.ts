@@ -1,11 +1,12 @@
 /**
  * Writes unfinished work of every block with the code of a release: a directory, a cluster, a backup of it, and a PostgreSQL dump.
- * Each writer is killed. `node bin/run.js test/promises/data/write-blocks-data.ts df238f8`
+ * From `d0fd73ef` on, it also writes two linked clusters. Each writer is killed.
+ * `node bin/run.js test/promises/data/write-blocks-data.ts d0fd73ef`
  *
  * It needs the commit in the clone's history, Linux, and PostgreSQL with `pg_dump`.
  */
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -14,10 +15,13 @@ import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cl
 import { PostgresServer } from '../../engines/postgres-server.ts'
 import { packDirectory } from '../packed-directory.ts'
 import { checkOut } from '../release/check-out.ts'
-import { entryPath } from '../release/release.ts'
+import { entryPath, nodeProgramPath } from '../release/release.ts'
+import { hasOffice, hasStudio } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
+import { writeLinks } from './write-links.ts'
 import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
+import { writeStudio } from './write-studio.ts'
 
 type Target = { directory: string } | { connect: string[] } | { url: string }
 
@@ -32,9 +36,11 @@ else await writeAll()
 async function writeAll(): Promise<void> {
   using release = checkOut(commit!)
   const directory = mkdtempSync(join(tmpdir(), 'dure-data-'))
+  shiftClockOfChildren()
   try {
     await runWriter(release.directory, { directory: join(directory, 'embedded') })
     await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
+    if (hasStudio(commit!)) await writeLinks(release.directory, join(directory, 'links'))
     writeFileSync(join(directory, 'postgres.sql'), await dumpPostgres(release.directory))
     const packed = packDirectory(directory)
     mkdirSync(join(import.meta.dirname, 'testdata'), { recursive: true })
@@ -45,21 +51,30 @@ async function writeAll(): Promise<void> {
   }
 }
 
+/** Nodes and directories store wall-clock times too. A fixed date in the past makes the tests independent of today's. */
+function shiftClockOfChildren(): void {
+  const script = `const { now } = Date; Date.now = () => now() - ${Date.now() - WRITTEN_AT_MS}`
+  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --import=data:text/javascript,${encodeURIComponent(script)}`
+}
+
 async function writeCluster(release: string, directory: string, backup: string): Promise<void> {
   const clusterId = `local-${commit}0`
   // Nodes store these addresses and dial them when the data is opened again, so no other program may use them.
-  const connect = [1, 2, 3].map((node) => `127.67.11.${node}:7001`)
+  const connect = [1, 2, 3].map((node) => `127.67.11.${node}:23701`)
   await using cluster = await ProcessCluster.start({
     clusterId,
     directory,
-    program: join(release, 'src/server/main.ts'),
+    program: nodeProgramPath(join(release, 'src'), '.ts'),
     args: ['--members', connect.map((address, i) => `${i + 1}=${address}`).join(',')],
   })
   await runWriter(release, { connect })
   writeFileSync(backup, await (await cluster.fetch(1, '/v1/backup')).bytes())
   await cluster.killAll()
   for (const node of cluster.nodes) rmSync(join(directory, `node-${node}.log`))
-  const { writeClusterFile } = await load(release, 'cli/cluster/cluster-file.ts')
+  const folder = existsSync(join(release, 'src/cli/cluster/cluster-file.ts'))
+    ? 'cli/cluster'
+    : 'cluster/local'
+  const { writeClusterFile } = await load(release, `${folder}/cluster-file.ts`)
   const layout = { nodes: 3, basePort: 8080, peerBasePort: 7000 }
   writeClusterFile(directory, { format: 1, clusterId, ...layout, initialized: [1, 2, 3] })
 }
@@ -70,7 +85,9 @@ async function dumpPostgres(release: string): Promise<string> {
   await server.start()
   await execute('psql', [server.url, '--command', 'drop schema dure cascade'])
   await runWriter(release, { url: server.url })
-  const { stdout } = await execute('pg_dump', [server.url, '--schema=dure', '--inserts', '--no-owner'])
+  const { stdout } = await execute('pg_dump', [server.url, '--schema=dure', '--inserts', '--no-owner'], {
+    maxBuffer: 1 << 28,
+  })
   return stdout.replace(/^(\\(un)?restrict|SET transaction_timeout) .*\n/gm, '')
 }
 
@@ -92,7 +109,8 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
   const clock = { ...nodeTime.clock, wallMs: () => Date.now() + shiftMs }
   // The default name contains the host name.
   const runtime = { ...nodeTime, name: 'shop', clock }
-  if (commit !== 'df238f8') await writeOffice({ Dure, participant, runtime }, store)
+  if (hasStudio(commit!)) await writeStudio(new Dure(store, runtime), { isCluster: 'connect' in target })
+  if (hasOffice(commit!)) await writeOffice({ Dure, participant, runtime }, store)
   await writeShop(new Dure(store, runtime), { canSplit: !('url' in target) })
   process.kill(process.pid, 'SIGKILL')
 }

@@ -55,11 +55,12 @@ async function writeKeyedJobs({ hooks, renders }: Office): Promise<void> {
   await hooks.add('waiting/cancelled', { idempotencyKey: 'cancelled' })
   await hooks.get('cancelled').cancel('not needed')
 
-  // Retries hold all three slots of `full`. A retry and a running job hold two of `mixed`.
+  // In `3f3a729`, retries hold all three slots of `full`, and a retry and a running job hold two of `mixed`. In later
+  // releases a waiting retry holds no slot, so the other jobs are added only once the worker is occupied.
   for (const data of ['full/1', 'full/2', 'full/3', 'mixed/1']) await attempt(renders, data, 'delayed')
-  await renders.addMany(['full/4', 'full/5', 'mixed/2'])
+  await renders.add('mixed/2')
   await hang((handler) => renders.work(handler))
-  await renders.addMany(['mixed/3', 'mixed/4'])
+  await renders.addMany(['full/4', 'full/5', 'mixed/3', 'mixed/4'])
 }
 
 async function writeDebouncedJobs({ search }: Office): Promise<void> {

@@ -19,6 +19,7 @@ const entries = [
   'entries/index.ts',
   'entries/postgres.ts',
   'server/main.ts',
+  'cli/node/main.ts',
   'cluster/storage/table/lmdb/writer-thread.ts',
   'storage/table/lmdb/writer-thread.ts',
   'cli/cluster/cluster-file.ts',

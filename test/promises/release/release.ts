@@ -5,14 +5,16 @@ import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from '../packed-directory.ts'
 
 /** The released commits, oldest first. */
-export const releases = ['8c670ad', 'df238f8', '3f3a729'] as const
+export const releases = ['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef'] as const
 /** The releases that have queues, topics, sagas and the PostgreSQL engine. */
 export const releasesWithBlocks = releases.slice(1)
+/** The releases that also have job keys, stored schedules, reservations and indexes. */
+export const releasesWithKeys = releases.slice(2)
 export type Commit = (typeof releases)[number]
 
 /** The program and the library of an earlier release. */
 export interface Release {
-  /** Runs a node, as `src/server/main.ts` does: `ProcessCluster.start({ program })`. */
+  /** Runs a node, as `src/cli/node/main.ts` does: `ProcessCluster.start({ program })`. */
   readonly program: string
   /** The release's modules, by their paths under `src/`. */
   readonly directory: string
@@ -44,7 +46,7 @@ export function openRelease(commit: Commit): Release {
   const load = (file: string) => import(pathToFileURL(entryPath(directory, file)).href)
   return {
     directory,
-    program: join(directory, 'server/main.js'),
+    program: nodeProgramPath(directory, '.js'),
     load: () => load('index.js'),
     loadPostgres: () => load('postgres.js'),
   }
@@ -53,6 +55,10 @@ export function openRelease(commit: Commit): Release {
 /** The path of a package entry. Before `3f3a729`, the entries had no folder of their own. */
 export const entryPath = (src: string, file: string): string =>
   existsSync(join(src, 'entries')) ? join(src, 'entries', file) : join(src, file)
+
+/** The path of the program that runs a node. Before `d0fd73ef`, it was in `server/`. */
+export const nodeProgramPath = (src: string, extension: '.js' | '.ts'): string =>
+  join(src, existsSync(join(src, 'cli/node')) ? 'cli/node' : 'server', `main${extension}`)
 
 /** Several tests may unpack concurrently, so the directory gets its final name only when it is complete. */
 function unpack(packed: Buffer, directory: string): void {

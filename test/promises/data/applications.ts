@@ -1,0 +1,5 @@
+/** Whether the data of a release contains the application of `office.ts`. */
+export const hasOffice = (commit: string): boolean => commit !== 'df238f8'
+
+/** Whether the data of a release contains the application of `studio.ts`, and linked clusters. */
+export const hasStudio = (commit: string): boolean => hasOffice(commit) && commit !== '3f3a729'
