@@ -6,7 +6,7 @@ import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
-import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
@@ -23,9 +23,7 @@ import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { monitorOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
@@ -35,7 +33,7 @@ import { warnIfEventsAreStored, warnIfReserved } from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
 import { createGroup } from './group/storage/create-group.ts'
-import { type DeadEvent, deadLetters, type EventCodec } from './group/storage/dead-letters.ts'
+import { type DeadEvent, deadLetters } from './group/storage/dead-letters.ts'
 import { forgetGroup } from './group/storage/forget-group.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
 import { type GroupState, inspectTopic } from './inspect.ts'
@@ -54,6 +52,7 @@ import { Retention } from './retention.ts'
 import { warnOfRetentionConflict } from './retention-conflict.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { type SubscribeOptions, subscribeNames } from './subscribe-options.ts'
+import { TopicCodec } from './topic-codec.ts'
 import type { TopicContext } from './topic-context.ts'
 import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
@@ -148,8 +147,7 @@ declare module '../transaction/tx.ts' {
 export class Topic<Data> {
   readonly name: string
   readonly #context: TopicContext
-  readonly #codec: ValueCodec<Data>
-  readonly #keyOf: ((data: Data) => string) | undefined
+  readonly #codec: TopicCodec<Data>
   readonly #publisher: Publisher
   readonly #retention: Retention | undefined
   readonly #keepMs: number | undefined
@@ -163,8 +161,7 @@ export class Topic<Data> {
     })
     this.name = name
     this.#context = context
-    this.#codec = jsonCodec(options.schema)
-    this.#keyOf = options.key
+    this.#codec = new TopicCodec(options.schema, options.key)
     this.#publisher = new Publisher(context.runtime, context.log, name)
     const { keepMs } = options
     this.#keepMs = keepMs
@@ -257,13 +254,12 @@ export class Topic<Data> {
       else if (isNew) await compareWithOtherGroup(context, rows)
     })
     this.#checkRetention()
-    const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
     return detached(
       () =>
         new GroupMember(this.#context, {
           topic: this.name,
           group,
-          decode,
+          decode: this.#codec.read,
           handler,
           onError,
           onTrouble,
@@ -309,7 +305,7 @@ export class Topic<Data> {
         next = after(next, event)
         const { id, key, timeMs } = event
         const cursor = positionToText(next)
-        yield { id, key, data: await this.#decode(event.data), cursor, publishedAtMs: timeMs }
+        yield { id, key, data: await this.#codec.read(event.data), cursor, publishedAtMs: timeMs }
       }
     }
   }
@@ -317,7 +313,7 @@ export class Topic<Data> {
   /** Lists the dead letters of a consumer group, in publication order. */
   deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
     checkResourceName('group', group)
-    return deadLetters(this.#context.store, this.name, group, this.#eventCodec)
+    return deadLetters(this.#context.store, this.name, group, this.#codec)
   }
 
   /**
@@ -325,7 +321,7 @@ export class Topic<Data> {
    * permanently, in commit order. `replay` puts an event back at the end of the outbox, with the same id.
    */
   outboxDeadLetters(): AsyncIterable<DeadEvent<Data>> {
-    return outboxDeadLetters(this.#context.store, this.name, this.#eventCodec)
+    return outboxDeadLetters(this.#context.store, this.name, this.#codec)
   }
 
   /** Lists the consumer groups of this topic with their lag, including groups that have no running member. */
@@ -369,7 +365,7 @@ export class Topic<Data> {
       store: this.#context.store,
       log: this.#context.log,
       stage: (attempt, data, options) => this.#stage(attempt, data, options),
-      read: (bytes) => this.#decode(bytes),
+      read: this.#codec.read,
       checkRetention: () => this.#checkRetention(),
     }
   }
@@ -418,65 +414,6 @@ export class Topic<Data> {
     const metadata = { id, timeMs: clock.wallMs() }
     this.#retention?.published()
     const trace = currentTraceParent()
-    const keyOf = this.#keyOf
-    if (keyOf === undefined || schema === undefined) {
-      const key = keyOf === undefined ? id : keyOf(data)
-      checkEventKey(key)
-      return { ...metadata, key, data: await this.#encode(data), ...(trace && { trace }) }
-    }
-    const providedKey = outcomeOf(() => keyOf(data))
-    const bytes = await this.#encode(data)
-    return {
-      ...metadata,
-      key: await this.#storedKey(bytes, providedKey),
-      data: bytes,
-      ...(trace && { trace }),
-    }
-  }
-
-  /**
-   * Computes an event's ordering key by applying the `key` option to the schema-validated data, which is what consumers
-   * receive. If that fails, for example because the schema strips the field, the key is computed from the publisher's
-   * original data (`providedKey`).
-   */
-  async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
-    let key: string | undefined
-    try {
-      key = this.#keyOf!(await this.#decode(bytes))
-    } catch {
-      // The key function threw on the decoded data. Fall back to `providedKey` below, which throws if the function
-      // fails on the caller's data too.
-    }
-    if (typeof key !== 'string') key = providedKey()
-    checkEventKey(key)
-    return key
-  }
-
-  get #eventCodec(): EventCodec<Data> {
-    return { read: (bytes) => this.#decode(bytes), write: (data) => this.#encode(data) }
-  }
-
-  async #encode(data: Data): Promise<Uint8Array> {
-    const bytes = await this.#codec.encode(data)
-    checkEventSize(bytes.length)
-    return bytes
-  }
-
-  #decode(bytes: Uint8Array): Data | Promise<Data> {
-    const stored = this.#codec.decode(bytes)
-    const { schema } = this.#codec
-    return schema === undefined ? stored : readBySchema(schema, stored)
-  }
-}
-
-/** Calls `compute` immediately, and returns a function that later returns the result or rethrows the error. */
-function outcomeOf<Value>(compute: () => Value): () => Value {
-  try {
-    const value = compute()
-    return () => value
-  } catch (error) {
-    return () => {
-      throw error
-    }
+    return { ...metadata, ...(await this.#codec.writeWithKey(data, id)), ...(trace && { trace }) }
   }
 }

@@ -1,0 +1,76 @@
+import type { NewEvent } from '../../ports/event-log/event-log.ts'
+import { checkEventKey, checkEventSize } from '../../ports/event-log/limits.ts'
+import { readBySchema } from '../keyspace/read-by-schema.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+
+/** Encodes and decodes the data of a topic's events, and computes their ordering keys. */
+export class TopicCodec<Data> {
+  readonly #codec: ValueCodec<Data>
+  readonly #keyOf: ((data: Data) => string) | undefined
+
+  constructor(schema: StandardSchema<Data> | undefined, keyOf: ((data: Data) => string) | undefined) {
+    this.#codec = jsonCodec(schema)
+    this.#keyOf = keyOf
+  }
+
+  get schema(): ValueCodec<Data>['schema'] {
+    return this.#codec.schema
+  }
+
+  // `read` and `write` are bound, because callers pass them on as functions.
+  readonly read = (bytes: Uint8Array): Data | Promise<Data> => {
+    const stored = this.#codec.decode(bytes)
+    const { schema } = this.#codec
+    return schema === undefined ? stored : readBySchema(schema, stored)
+  }
+
+  readonly write = async (data: Data): Promise<Uint8Array> => {
+    const bytes = await this.#codec.encode(data)
+    checkEventSize(bytes.length)
+    return bytes
+  }
+
+  /** Encodes the data of a new event. If the topic has no key function, the event's `id` is its key. */
+  async writeWithKey(data: Data, id: string): Promise<Pick<NewEvent, 'key' | 'data'>> {
+    const keyOf = this.#keyOf
+    if (keyOf === undefined || this.schema === undefined) {
+      const key = keyOf === undefined ? id : keyOf(data)
+      checkEventKey(key)
+      return { key, data: await this.write(data) }
+    }
+    const providedKey = outcomeOf(() => keyOf(data))
+    const bytes = await this.write(data)
+    return { key: await this.#storedKey(bytes, providedKey), data: bytes }
+  }
+
+  /**
+   * Computes an event's ordering key by applying the `key` option to the schema-validated data, which is what consumers
+   * receive. If that fails, for example because the schema strips the field, the key is computed from the publisher's
+   * original data (`providedKey`).
+   */
+  async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
+    let key: string | undefined
+    try {
+      key = this.#keyOf!(await this.read(bytes))
+    } catch {
+      // The key function threw on the decoded data. Fall back to `providedKey` below, which throws if the function
+      // fails on the caller's data too.
+    }
+    if (typeof key !== 'string') key = providedKey()
+    checkEventKey(key)
+    return key
+  }
+}
+
+/** Calls `compute` immediately, and returns a function that later returns the result or rethrows the error. */
+function outcomeOf<Value>(compute: () => Value): () => Value {
+  try {
+    const value = compute()
+    return () => value
+  } catch (error) {
+    return () => {
+      throw error
+    }
+  }
+}
