@@ -18,28 +18,25 @@ import {
   type NodeAddress,
 } from '../../cluster/local/layout.ts'
 import { DEAD_AFTER_MS_MIN } from '../../cluster/node/options/node-options.ts'
-import { Supervisor, type SupervisorEvent } from '../../cluster/supervisor/supervisor.ts'
+import { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { isZoneName, roundRobinZone, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts'
 import { DirectoryLock } from '../../runtime/node/disk/directory-lock.ts'
-import { formatDuration } from '../../terminal/format.ts'
-import { printable } from '../../terminal/style.ts'
-import { renderTable } from '../../terminal/table.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { requireProgram } from '../child-process/child-launcher.ts'
-import { type CommandContext, say, writeJson } from '../command-context.ts'
+import { type CommandContext, say } from '../command-context.ts'
 import { serveDashboard } from '../dashboard/serve-dashboard.ts'
 import { IMPORT_CONCURRENCY } from '../import/import-command.ts'
 import { runImport, wasImported } from '../import/run-import.ts'
-import { NodeHttp } from '../node-http.ts'
 import type { GlobalOptions } from '../options.ts'
-import { renderExamples, withExamples } from '../output/examples.ts'
+import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { startWithFirstUser } from '../user/first-user.ts'
 import { requireFreePorts } from './free-ports.ts'
+import { announce, showDashboard, showNodes, showWhatNext, whereOption } from './up-output.ts'
 import { type RunningProgram, startBesideCluster } from './up-program.ts'
 
 interface UpOptions {
@@ -59,10 +56,8 @@ interface UpOptions {
 }
 
 const NODES = 5
-const LEADER_TIMEOUT_MS = 15_000
 /** The standard port of OTLP over HTTP. */
 const OTLP_PORT = 4_318
-const POLL_INTERVAL_MS = 50
 /**
  * The dashboard listens on the cluster's base port plus this offset (8090 by default), so that clusters with different
  * base ports get different dashboard ports.
@@ -307,60 +302,12 @@ const monitoringArguments = ({ otlpPort, tracesTo, tracesShare, webhook }: UpOpt
   ...(webhook === undefined ? [] : ['--webhook', webhook]),
 ]
 
-async function showNodes(
-  context: CommandContext,
-  nodes: readonly NodeAddress[],
-  readyMs: number,
-  options: GlobalOptions,
-): Promise<void> {
-  const leader = await waitForLeader(context, nodes)
-  if (options.json) {
-    await writeJson(context, { event: 'ready', nodes, leader: leader?.leader_id ?? null })
-  }
-  const { stderr } = context.styles
-  const columns = (['NODE', 'HTTP', 'PEERS AND CLIENTS', ''] as const).map(
-    (title) => ({ title, align: 'left' }) as const,
-  )
-  const rows = nodes.map(({ node, http, peer }) => [
-    { text: String(node) },
-    { text: `http://${http}` },
-    { text: peer },
-    { text: node === leader?.leader_id ? 'leader' : '', tone: 'good' as const },
-  ])
-  const table = renderTable(columns, rows, stderr)
-  context.shell.stderr.write(`${table.replaceAll(/^/gm, '  ').trimEnd()}\n\n`)
-  const agreed =
-    leader === undefined ? stderr('warn', 'no leader yet: see dure status') : `term ${leader.term}`
-  say(context, `${stderr('good', 'ready')}     in ${formatDuration(readyMs)}, ${agreed}`)
-}
-
-async function showDashboard(context: CommandContext, url: string, { json }: GlobalOptions): Promise<void> {
-  if (json) await writeJson(context, { event: 'page', url })
-  say(context, `open ${context.styles.stderr('strong', url)}`)
-}
-
 /**
  * Whether `port`, the dashboard's port, lies in the range of the nodes' HTTP ports. That range grows as nodes are
  * replaced, because a node's port is derived from its id and ids are never reused.
  */
 const isPortConflict = (file: ClusterFile, port: number): boolean =>
   port >= file.basePort && port <= file.basePort + Math.max(...membersOf(file))
-
-/** Returns the `--directory` option that other commands need to find this cluster, or '' for the default directory. */
-const whereOption = ({ directory }: GlobalOptions): string =>
-  resolve(directory) === resolve('./data/local') ? '' : ` --directory ${directory}`
-
-async function waitForLeader({ shell }: CommandContext, nodes: readonly NodeAddress[]) {
-  const deadlineMs = performance.now() + LEADER_TIMEOUT_MS
-  while (performance.now() < deadlineMs && !shell.interrupted.aborted) {
-    for (const { node, http } of nodes) {
-      const status = await new NodeHttp(node, http, 1_000).status().catch(() => undefined)
-      if (status !== undefined && status.leader_id !== null) return status
-    }
-    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
-  }
-  return undefined
-}
 
 /** Reports a failed import and leaves the cluster running, so that the user can retry. */
 async function importOnce(
@@ -386,76 +333,6 @@ async function importOnce(
     say(context, `${context.styles.stderr('bad', 'not imported')}  ${error.message}`)
   }
 }
-
-function showWhatNext(
-  context: CommandContext,
-  nodes: readonly NodeAddress[],
-  own: UpOptions,
-  options: GlobalOptions,
-): void {
-  const { stderr } = context.styles
-  const dure = (text: string) => `npx dure ${text}${whereOption(options)}`
-  const keyspace = options.keyspace === 'default' ? '' : ` --keyspace ${options.keyspace}`
-  // After membership changes, node ids do not necessarily run from 1.
-  const numbers = nodes.map(({ node }) => node)
-  const minority = numbers.slice(0, Math.ceil(numbers.length / 2) - 1)
-  const majority = numbers.slice(minority.length)
-  const [first, last] = [nodes[0]!, numbers.at(-1)!]
-  const canCut = minority.length > 0
-  const examples = [
-    [dure('status'), 'show the role and lag of each node'],
-    ...(own.import === undefined
-      ? []
-      : ([[dure(`list --limit 20${keyspace}`), 'list imported keys']] as const)),
-    ...(canCut
-      ? ([
-          [dure(`partition --split "${minority}|${majority}"`), 'partition the network'],
-          [dure(`put city:seoul '{"population":9602000}'`), 'the majority accepts writes'],
-          [dure(`get city:seoul --node ${first.node}`), 'the minority fails instead of returning stale data'],
-          [dure('heal'), 'remove the partition'],
-          [dure(`kill ${last}`), `crash a node; dure start ${last} restarts it`],
-        ] as const)
-      : ([[dure(`put city:seoul '{"population":9602000}'`), 'set a key']] as const)),
-    [
-      // Use the cluster's actual ports, which may differ from those in the options.
-      `curl ${first.http.replace('127.0.0.1', 'localhost')}/status`,
-      `the status of node ${first.node} over HTTP`,
-    ],
-  ] as const
-  say(context, `\n${stderr('strong', 'Try in a second terminal')}\n`)
-  for (const line of renderExamples(examples).split('\n')) say(context, quietMeaning(line, stderr))
-  say(
-    context,
-    `\n${stderr('quiet', 'Ctrl-C stops the cluster. Its nodes accept fault injection (--allow-faults): not for production.')}`,
-  )
-}
-
-/** Dims the explanation in an example line: the text after the last double space. */
-function quietMeaning(line: string, style: (tone: 'quiet', text: string) => string): string {
-  const at = line.lastIndexOf('  ')
-  return at <= 2 ? line : `${line.slice(0, at)}  ${style('quiet', line.slice(at + 2))}`
-}
-
-function announce(context: CommandContext, options: GlobalOptions, event: SupervisorEvent): void {
-  if (options.json) return void writeJson(context, event)
-  const { stderr } = context.styles
-  const time = stderr('quiet', new Date().toTimeString().slice(0, 8))
-  const line = {
-    ready: () => stderr('good', 'started'),
-    killed: () => stderr('bad', 'killed'),
-    paused: () => stderr('warn', 'paused'),
-    resumed: () => stderr('good', 'resumed'),
-    removed: () => stderr('warn', 'removed'),
-    died: () => `${stderr('bad', 'died')} (${printable(describeExit(event))})`,
-  }[event.event]()
-  say(context, `${time}  node ${event.node}  ${line}`)
-  if (event.event === 'died') say(context, `          start it again with: dure start ${event.node}`)
-}
-
-const describeExit = (event: SupervisorEvent): string =>
-  event.event === 'died'
-    ? [event.ending, ...(event.reason === undefined ? [] : [event.reason])].join(': ')
-    : ''
 
 /** The path relative to the working directory, if it is inside it. */
 function shortPath(path: string): string {
