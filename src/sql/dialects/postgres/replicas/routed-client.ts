@@ -3,8 +3,8 @@ import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
-import type { ExtraStatement } from '../pipeline.ts'
-import { hasRow, isBroken, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
+import { type OwnershipCheck, readWithOwnershipCheck } from './ownership-check.ts'
+import { hasRow, isBroken, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
 import { isSimple, promiseOrCallback, readArguments, type Statement, send, withText } from './statement.ts'
 import { isEnding, mayCommitPart, partsOf, type QueryPart, type StatementKind } from './statement-kind.ts'
 import { isStream, type Stream, watchClose } from './stream.ts'
@@ -18,45 +18,6 @@ const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: unde
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
 const releasedError = (): Error => new Error('Client was released to the pool and is not queryable')
-
-/**
- * The queries that verify that a shard still owns the rows a statement uses. They may change after `moved` is called.
- */
-export interface OwnershipCheck {
-  /** The query to run after each read. If it returns no row, rows have moved and the read may have missed some. */
-  readonly afterRead: ExtraStatement
-  /**
-   * The query to run before the first statement of each transaction. If it returns no row, the transaction must not
-   * write on this shard. Undefined for a read-only pool.
-   */
-  readonly beforeWrite: string | undefined
-  /** Called when `beforeWrite` has confirmed that a transaction may write on this shard. */
-  readonly onEnter?: () => void
-  /** Called with each read and its result. */
-  readonly onRead?: (statement: Statement, result: QueryResult) => void
-  /** Called when an ownership check fails. Returns the servers of the shard that now owns the rows. */
-  moved(): Promise<PostgresServers>
-}
-
-/** Runs a read on the shard that owns the rows, following them through any number of moves. */
-export async function readWithOwnershipCheck(
-  first: PostgresServers,
-  ownership: OwnershipCheck,
-  statement: Statement,
-  onMove?: (servers: PostgresServers) => void,
-): Promise<QueryResult> {
-  for (let servers = first; ; ) {
-    try {
-      const result = await servers.query(statement, ownership.afterRead)
-      ownership.onRead?.(statement, result)
-      return result
-    } catch (error) {
-      if (!(error instanceof Moved)) throw error
-      servers = await ownership.moved()
-      onMove?.(servers)
-    }
-  }
-}
 
 /** Which server runs a client's statements: chosen for each statement, always the primary, or always a replica. */
 export type Route = 'by-statement' | 'primary' | 'replica'
