@@ -1,3 +1,5 @@
+// Long because it is the public class of a keyspace: each method checks its arguments and documents its guarantee.
+
 import { compareBytes, equalBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { checkNames } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -1,3 +1,5 @@
+// Long because it implements every method of `Tx`, and builds one commit from what those methods recorded.
+
 import { compareBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -1,3 +1,5 @@
+// Long because it implements the whole key-value port, with the fallback of each call for older clusters.
+
 import { DureError } from '../../foundation/errors.ts'
 import type { MemberReplicas, SurveyRequest } from '../../ports/cluster/replica-survey.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'

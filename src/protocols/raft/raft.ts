@@ -1,3 +1,5 @@
+// Long because it is the protocol's one entry: the state that a host may read, the dispatch of every event, and the role changes.
+
 import { assert, unreachable } from '../../foundation/assert.ts'
 import { type LogIndex, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'

@@ -1,3 +1,5 @@
+// Long because it follows one event through its attempts, and every outcome depends on the same counts and fencing state.
+
 import { utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'

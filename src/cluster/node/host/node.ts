@@ -1,3 +1,5 @@
+// Long because it creates and connects all components of a node, and closes them in the required order.
+
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, groupId, type LogIndex, type NodeId } from '../../../foundation/ids.ts'

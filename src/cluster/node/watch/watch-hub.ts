@@ -1,3 +1,5 @@
+// Long because it is one state machine: delivery, catching up and the periodic checks all move watchers between its states.
+
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
 import { mark } from '../../../foundation/marks.ts'
 import { limits } from '../../../ports/key-value/limits.ts'

@@ -1,3 +1,5 @@
+// Long because elections, resynchronization and changes of the in-sync set all act on one placement row and one Raft group.
+
 import { type NodeId, nodeId, term } from '../../../../foundation/ids.ts'
 import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/cluster/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'

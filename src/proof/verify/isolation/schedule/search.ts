@@ -1,3 +1,5 @@
+// Long because it is one backtracking search, whose choices, lookahead and undo share the same arrays.
+
 import type { ChainGraph } from '../graph/chain-graph.ts'
 import { READS_FROM } from '../graph/chain-graph.ts'
 import type { Nodes } from '../graph/inferred-edges.ts'
