@@ -32,7 +32,7 @@ jobs:
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack
       - name: Test the tarball that will be published
-        run: DURE_TARBALL="dure-${GITHUB_REF_NAME#v}.tgz" npm test -- test/package/package.test.ts
+        run: DURE_TARBALL="dure-${GITHUB_REF_NAME#v}.tgz" npm test -- test/package/package.system.test.ts
       - uses: actions/upload-artifact@v7
         with:
           name: package

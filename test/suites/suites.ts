@@ -30,11 +30,11 @@ const ONE_FILE_PER_CORE = '--maxWorkers=100%'
 const programSuites: readonly Suite[] = [
   {
     name: 'installation',
-    paths: ['test/package/package.test.ts', 'test/package/page-commands.test.ts', 'test/stack'],
+    paths: ['test/package/package.system.test.ts', 'test/package/page-commands.system.test.ts', 'test/stack'],
   },
   {
     name: 'engines',
-    paths: ['test/engines', 'test/maelstrom', 'bench/contenders/etcd/etcd-contender.test.ts'],
+    paths: ['test/engines', 'test/maelstrom', 'bench/contenders/etcd/etcd-contender.system.test.ts'],
     env: { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1' },
     // Each file starts up to seven servers.
     options: ['--maxWorkers=2'],
@@ -42,14 +42,14 @@ const programSuites: readonly Suite[] = [
   {
     name: 'browser',
     paths: [
-      'test/report/report.test.ts',
-      'test/dashboard/console.test.ts',
-      'test/dashboard/dashboard.test.ts',
-      'test/dashboard/queues.test.ts',
-      'test/dashboard/sections.test.ts',
-      'test/dashboard/stories.test.ts',
-      'test/dashboard/tour.test.ts',
-      'test/examples/shop/page.test.ts',
+      'test/report/report.system.test.ts',
+      'test/dashboard/console.system.test.ts',
+      'test/dashboard/dashboard.system.test.ts',
+      'test/dashboard/queues.system.test.ts',
+      'test/dashboard/sections.system.test.ts',
+      'test/dashboard/stories.system.test.ts',
+      'test/dashboard/tour.system.test.ts',
+      'test/examples/shop/page.system.test.ts',
     ],
     env: { DURE_REQUIRE_BROWSER: '1' },
     options: ['--maxWorkers=2'],
@@ -58,11 +58,11 @@ const programSuites: readonly Suite[] = [
     name: 'processes',
     paths: [
       'test/processes',
-      'test/examples/ml-tour.test.ts',
-      'test/examples/polyglot.test.ts',
-      'test/examples/saas.test.ts',
-      'test/examples/shop.test.ts',
-      'test/examples/travel.test.ts',
+      'test/examples/ml-tour.system.test.ts',
+      'test/examples/polyglot.system.test.ts',
+      'test/examples/saas.system.test.ts',
+      'test/examples/shop.system.test.ts',
+      'test/examples/travel.system.test.ts',
     ],
     env: { DURE_KILL_ROUNDS: '4', DURE_SHOP_CHAOS: '30' },
     options: [ONE_FILE_PER_CORE],
@@ -70,31 +70,31 @@ const programSuites: readonly Suite[] = [
   {
     name: 'programs',
     paths: [
-      'src/cli/chaos/chaos-command.test.ts',
-      'src/cli/cluster/recover-command.test.ts',
-      'src/cli/cluster/stopped-node.test.ts',
-      'src/cli/completion/complete-command.test.ts',
-      'src/cli/main.test.ts',
-      'src/cli/member/member-command.test.ts',
-      'src/cli/postgres/postgres-command.test.ts',
-      'src/cli/service/service-commands.test.ts',
-      'src/proof/clusters/start-test-cluster.test.ts',
-      'test/application/examples.test.ts',
-      'test/application/saas.test.ts',
-      'test/application/shared-suites.test.ts',
-      'test/application/sql.test.ts',
-      'test/conformance/remote-engine.test.ts',
-      'test/http/authorization.test.ts',
-      'test/http/blobs.test.ts',
-      'test/http/properties.test.ts',
+      'src/cli/chaos/chaos-command.system.test.ts',
+      'src/cli/cluster/recover-command.system.test.ts',
+      'src/cli/cluster/stopped-node.system.test.ts',
+      'src/cli/completion/complete-command.system.test.ts',
+      'src/cli/main.system.test.ts',
+      'src/cli/member/member-command.system.test.ts',
+      'src/cli/postgres/postgres-command.system.test.ts',
+      'src/cli/service/service-commands.system.test.ts',
+      'src/proof/clusters/start-test-cluster.system.test.ts',
+      'test/application/examples.system.test.ts',
+      'test/application/saas.system.test.ts',
+      'test/application/shared-suites.system.test.ts',
+      'test/application/sql.system.test.ts',
+      'test/conformance/remote-engine.system.test.ts',
+      'test/http/authorization.system.test.ts',
+      'test/http/blobs.system.test.ts',
+      'test/http/properties.system.test.ts',
       'test/launch',
-      'test/pages/api-page.test.ts',
-      'test/pages/getting-started.test.ts',
-      'test/pages/hidden-types.test.ts',
-      'test/pages/recipes.test.ts',
-      'test/pages/unit-testing-page.test.ts',
+      'test/pages/api-page.system.test.ts',
+      'test/pages/getting-started.system.test.ts',
+      'test/pages/hidden-types.system.test.ts',
+      'test/pages/recipes.system.test.ts',
+      'test/pages/unit-testing-page.system.test.ts',
       'test/promises',
-      'test/proof/operations-page.test.ts',
+      'test/proof/operations-page.system.test.ts',
     ],
     options: [ONE_FILE_PER_CORE],
   },
@@ -103,14 +103,14 @@ const programSuites: readonly Suite[] = [
 /** Each way to install the package. It builds the package several times, which only computes. */
 const installMethods: Suite = {
   name: 'install-methods',
-  paths: ['test/package/installs.test.ts'],
+  paths: ['test/package/installs.system.test.ts'],
   isBackground: true,
 }
 
 /** The deployment guide and the Kubernetes manifests, on nodes in separate network namespaces. */
 const deployment: Suite = {
   name: 'deployment',
-  paths: ['test/deploy/namespaces.test.ts', 'test/deploy/kubernetes/pods.test.ts'],
+  paths: ['test/deploy/namespaces.system.test.ts', 'test/deploy/kubernetes/pods.system.test.ts'],
 }
 
 /** Needs a MySQL server in the directory `MYSQL`, and is skipped without one. */
@@ -118,18 +118,18 @@ const mysql: Suite = { name: 'mysql', paths: ['test/mysql'] }
 
 /** Even one seed of these is too slow for `npm test`. The `seeds` suite runs them. */
 const SLOW_SIMULATIONS = [
-  'src/proof/healing/run-healing-seed.test.ts',
-  'src/proof/maelstrom/node/dure-node.test.ts',
-  'src/proof/operations/run-operations-seed.test.ts',
-  'src/proof/simulation/workload-seeds.test.ts',
-  'src/proof/workloads/workloads.test.ts',
+  'src/proof/healing/run-healing-seed.sim.test.ts',
+  'src/proof/maelstrom/node/dure-node.sim.test.ts',
+  'src/proof/operations/run-operations-seed.sim.test.ts',
+  'src/proof/simulation/workload-seeds.sim.test.ts',
+  'src/proof/workloads/workloads.sim.test.ts',
 ]
 
 /** `npm run check` runs this file. */
-const RUN_BY_CHECK = 'test/tidy/tidy.test.ts'
+const RUN_BY_CHECK = 'test/tidy/tidy.system.test.ts'
 
 /** `npm test` runs a subset of this file on an embedded server. */
-const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
+const ALSO_QUICK = ['test/engines/postgres-conformance.system.test.ts']
 
 /** The test files that `npm test` leaves out. */
 export function slowFiles(): string[] {
@@ -147,10 +147,10 @@ const bruteForce = (histories: number): Suite => ({
   name: 'brute-force',
   paths: [
     'src/proof/verify/checks',
-    'src/proof/verify/isolation/check-isolation.test.ts',
-    'src/proof/verify/linearizability/check-linearizable.test.ts',
-    'src/proof/verify/linearizability/models/models.test.ts',
-    'src/proof/verify/transactions/every-order.test.ts',
+    'src/proof/verify/isolation/check-isolation.sim.test.ts',
+    'src/proof/verify/linearizability/check-linearizable.sim.test.ts',
+    'src/proof/verify/linearizability/models/models.sim.test.ts',
+    'src/proof/verify/transactions/every-order.sim.test.ts',
     'src/protocols/crdt',
   ],
   env: {
@@ -168,7 +168,7 @@ const seeds = (range: string, logSeeds: number): Suite => ({
   name: 'seeds',
   paths: [
     'src/cli/simulate/consensus-page.test.ts',
-    'src/cluster/storage/log/log-model.test.ts',
+    'src/cluster/storage/log/log-model.sim.test.ts',
     'src/proof/simulation',
     ...SLOW_SIMULATIONS,
   ],
@@ -193,21 +193,25 @@ const mutants: Suite = {
 
 const chaos: Suite = {
   name: 'chaos',
-  paths: ['test/processes/kills.test.ts', 'test/processes/operations.test.ts', 'test/examples/shop.test.ts'],
+  paths: [
+    'test/processes/kills.system.test.ts',
+    'test/processes/operations.system.test.ts',
+    'test/examples/shop.system.test.ts',
+  ],
   env: { DURE_KILL_ROUNDS: '10', DURE_SHOP_CHAOS: '60', DURE_OPERATIONS_SECONDS: '60' },
 }
 
 /** Generated cross-shard queries against one database. The `engines` suite runs the first 30 seeds. */
 const shardSearch: Suite = {
   name: 'shard-search',
-  paths: ['test/engines/shards/search.test.ts'],
+  paths: ['test/engines/shards/search.system.test.ts'],
   env: { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1', DURE_SEED: '1-1000' },
 }
 
 /** Three brokers with SASL and TLS. It also needs `openssl`. */
 const kafkaCluster: Suite = {
   name: 'kafka-cluster',
-  paths: ['test/engines/kafka-cluster.test.ts'],
+  paths: ['test/engines/kafka-cluster.system.test.ts'],
   env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
 }
 
@@ -217,14 +221,14 @@ const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACK
 /** Import and export of a million rows with a small heap. */
 const millionRows: Suite = {
   name: 'million-rows',
-  paths: ['test/processes/million-rows.test.ts'],
+  paths: ['test/processes/million-rows.system.test.ts'],
   env: { DURE_MILLION_ROWS: '1' },
 }
 
 /** Random statements on routed clients and on the drivers' own. The `engines` suite runs the first 20 seeds. */
 const routedClients: Suite = {
   name: 'routed-clients',
-  paths: ['test/engines/routed-clients.test.ts'],
+  paths: ['test/engines/routed-clients.system.test.ts'],
   env: { DURE_SEED: '1-1000' },
 }
 

@@ -4,7 +4,7 @@ import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
-// test/engines/postgres-add-job.test.ts checks that they match those of `queue.add`.
+// test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.
 const DATA_BYTES_MAX = 1_000_000
 const KEY_CHARACTERS_MAX = 256
 const PRIORITY_MAX = 9

@@ -182,7 +182,7 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
 
 test('every route refuses a stranger, and those whose roles are for something else', async () => {
   const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
-  // test/http/authorization.test.ts covers the API of the blocks.
+  // test/http/authorization.system.test.ts covers the API of the blocks.
   const blockPaths = apiRoutes.map(({ path }) => path.replace('{key}', '*').replace(/\{(\w+)\}/g, ':$1'))
   const found = routes
     .filter(({ method, path }) => method !== 'ALL' && !blockPaths.includes(path))

@@ -1,4 +1,4 @@
-/** Crash tests with SQL. `test/engines/postgres-like-pglite.test.ts` compares `{ tx }` with a real server. */
+/** Crash tests with SQL. `test/engines/postgres-like-pglite.system.test.ts` compares `{ tx }` with a real server. */
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable } from 'drizzle-orm/pg-core'
 import { Kysely, PostgresDialect } from 'kysely'

@@ -1,4 +1,4 @@
-/** `crashTest` on the server and the worker of the example `saas`. `test/examples/saas.test.ts` runs them on PostgreSQL. */
+/** `crashTest` on the server and the worker of the example `saas`. `test/examples/saas.system.test.ts` runs them on PostgreSQL. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { drizzle } from 'drizzle-orm/node-postgres'

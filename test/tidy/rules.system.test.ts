@@ -66,7 +66,7 @@ describe('imports', () => {
 
   test('what only tests use stays with them', () => {
     refuses('src/cli/main.ts', `import { fake } from './testing/fake.ts'`)
-    allows('src/cli/main.test.ts', `import { fake } from './testing/fake.ts'`)
+    allows('src/cli/main.system.test.ts', `import { fake } from './testing/fake.ts'`)
     allows('src/cli/testing/fake.ts', `import { fake } from './other.ts'`)
   })
 

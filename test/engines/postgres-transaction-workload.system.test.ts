@@ -10,7 +10,7 @@ import { SeededRandom } from '../../src/runtime/seeded-random.ts'
 import type { Order } from './application-process.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
-// A longer run: DURE_TX_SEED=7 DURE_TX_ROUNDS=20 npm test -- test/engines/postgres-transaction-workload.test.ts
+// A longer run: DURE_TX_SEED=7 DURE_TX_ROUNDS=20 npm test -- test/engines/postgres-transaction-workload.system.test.ts
 const SEED = Number(process.env.DURE_TX_SEED ?? 1)
 const ROUNDS = Number(process.env.DURE_TX_ROUNDS ?? 1)
 const PROCESSES = 3

@@ -19,7 +19,7 @@ import { remoteWorkerSuite } from './remote-worker-suite.ts'
 import { sagaSuite } from './saga-suite.ts'
 import { scheduleSuite } from './schedule-suite.ts'
 
-// `test/engines/queue.test.ts` runs the suites on PostgreSQL and etcd.
+// `test/engines/queue.system.test.ts` runs the suites on PostgreSQL and etcd.
 
 const PATIENT = { timeout: 60_000 }
 const directory = mkdtempSync(join(tmpdir(), 'dure-queue-'))

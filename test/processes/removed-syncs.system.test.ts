@@ -17,7 +17,7 @@ const RAISES_NO_VERSION = {
 
 /**
  * Lets a node write, kills it on a disk that loses unsynced data, and restarts it. Resolves with the problem found, if
- * any. `src/proof/chaos/removed-syncs.test.ts` covers, for every sync, the failures that only a power loss reveals.
+ * any. `src/proof/chaos/removed-syncs.sim.test.ts` covers, for every sync, the failures that only a power loss reveals.
  */
 async function afterKill(program?: string): Promise<string | undefined> {
   await using cluster = await ProcessCluster.start({
