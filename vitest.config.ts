@@ -1,15 +1,17 @@
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { configDefaults, defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { parseCLI } from 'vitest/node'
-import { slowFiles } from './test/suites/suites.ts'
+import type { TestKind } from './test/suites/kinds.ts'
 import { SummaryReporter } from './test/suites/summary-reporter.ts'
 
 const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)], { allowUnknownOptions: true })
-/** Tests that are selected by path or by name always run. */
-const isSelection = filter.length > 0 || options.testNamePattern !== undefined
+/** Tests that are selected by path, by name or by kind always run. */
+const isSelection =
+  filter.length > 0 || options.testNamePattern !== undefined || options.project !== undefined
+const SMOKE_TEST = 'test/smoke.system.test.ts'
 const LEFT_OUT =
-  'Left out: the slow tests (.ci/run, or npm test -- PATH) and long sweeps (npm run test:long).'
+  'Left out: *.sim.test.ts and *.system.test.ts. Run some with npm test -- PATH, or all with .ci/run.'
 
 const isFuzzing = process.env.DURE_FUZZ !== undefined
 /** Set by `test/suites/run-tier.ts`, which prints the output of a suite when it has ended. */
@@ -17,10 +19,34 @@ const isSuite = process.env.DURE_SUITE !== undefined
 /** Set by `.ci/run`. */
 const reportDirectory = process.env.DURE_TEST_REPORTS
 
+const filesEndingIn = (suffix: string): string[] =>
+  ['src', 'test', 'bench'].map((top) => `${top}/**/*${suffix}`)
+const simFiles = filesEndingIn('.sim.test.ts')
+const systemFiles = filesEndingIn('.system.test.ts')
+
+/** Each kind has its own worker processes, so that a timer that a system test leaves behind disturbs no other kind. */
+function project(kind: TestKind, include: string[], exclude: string[] = []): TestProjectInlineConfiguration {
+  return {
+    extends: true,
+    test: {
+      name: kind,
+      include,
+      exclude: [...configDefaults.exclude, ...exclude, ...(options.exclude ?? [])],
+      setupFiles: kind === 'system' ? [] : ['test/suites/real-world-guard.ts'],
+      // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
+      globalSetup:
+        kind === 'system' ? ['test/programs/bundle-programs.ts', 'test/suites/run-directory.ts'] : [],
+    },
+  }
+}
+
 export default defineConfig({
   test: {
-    include: ['src/**/*.test.ts', 'test/**/*.test.ts', 'bench/**/*.test.ts'],
-    exclude: [...configDefaults.exclude, ...(isSelection ? [] : slowFiles())],
+    projects: [
+      project('quick', filesEndingIn('.test.ts'), [...simFiles, ...systemFiles]),
+      project('sim', isSelection ? simFiles : []),
+      project('system', isSelection ? systemFiles : [SMOKE_TEST]),
+    ],
     reporters: [
       new SummaryReporter({
         printsProgress: !isSuite,
@@ -41,15 +67,13 @@ export default defineConfig({
     // Node loads the sources itself: Vite's module runner makes every use of an import a getter call, which slows
     // simulations. Fuzzing needs that runner for `vi.doMock`.
     experimental: { viteModuleRunner: isFuzzing, nodeLoader: false },
-    // Two for each core, because many tests wait for disks, timers and processes.
-    maxWorkers: 2 * availableParallelism(),
+    // With more files than cores, the calls of system tests time out for lack of processor time.
+    maxWorkers: availableParallelism(),
     setupFiles: [
       'bin/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
       'test/programs/quiet-logger.ts',
     ],
-    // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
-    globalSetup: ['test/programs/bundle-programs.ts', 'test/suites/run-directory.ts'],
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled') },
   },
 })

@@ -49,6 +49,8 @@ jobs:
           node-version: ${{ matrix.node }}
       # An older Node installs the packages, and then hands over to Node 24.
       - run: npm test
+      - name: System tests that need only Node
+        run: npm test -- --project system src/ test/blocks test/platforms
       - name: Install the package in each way, and run it on Node ${{ matrix.node }}
         if: ${{ !cancelled() }}
         run: npm run test:long -- install-methods

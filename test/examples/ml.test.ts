@@ -64,7 +64,7 @@ test('servers share their computations, and an isolated one keeps predicting', a
 
 /** `testDure` can skip weeks, but has no replicas, so the replication settings are left out. */
 async function withoutReplicas(): Promise<TestDure> {
-  const dure = await testDure()
+  const dure = await testDure({ logger: { warn() {}, error() {} } })
   const [blobs, keyspace] = [dure.blobs.bind(dure), dure.keyspace.bind(dure)]
   return Object.assign(dure, {
     createKeyspace: async () => {},

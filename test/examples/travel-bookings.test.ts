@@ -42,7 +42,7 @@ async function expectBooked(dure: TestDure, ids: readonly string[]): Promise<voi
 
 describe.for(Object.entries({ 'as a saga': asSaga, 'by events': byEvents }))('%s', ([, start]) => {
   test("a refused trip leaves the guest's other trips booked", async () => {
-    await using dure = await testDure()
+    await using dure = await testDure({ logger: { warn() {}, error() {} } })
     const book = await start(dure)
     for (const trip of [paid, { ...paid, id: 't-2' }, { ...paid, id: 't-3', card: 'empty' }]) {
       await book(trip)
@@ -52,7 +52,7 @@ describe.for(Object.entries({ 'as a saga': asSaga, 'by events': byEvents }))('%s
   })
 
   test('a paid trip stays booked when it is requested again, even much later and with an empty card', async () => {
-    await using dure = await testDure()
+    await using dure = await testDure({ logger: { warn() {}, error() {} } })
     const book = await start(dure)
     await Promise.all([book(paid), book(paid)])
     await dure.advance(LATER_MS)
@@ -63,7 +63,7 @@ describe.for(Object.entries({ 'as a saga': asSaga, 'by events': byEvents }))('%s
 })
 
 test.for([303, 404, 408, 429, 503])('a booking is retried after the status %i', async (status) => {
-  await using dure = await testDure()
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const book = await asSaga(dure, [status])
   await book(paid)
   await dure.advance(60_000)

@@ -9,7 +9,7 @@ import { type Suite, tiers } from './suites.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 /** A background test gets little processor time while the other suites are busy. */
-const BACKGROUND_OPTIONS = ['--testTimeout=1800000', '--maxWorkers=2']
+const BACKGROUND_OPTIONS = ['--testTimeout=1800000']
 const EXIT_USAGE = 64
 
 const [tier = '', ...names] = process.argv.slice(2)
@@ -49,8 +49,9 @@ async function runInOrder(lane: readonly Suite[]): Promise<void> {
   }
 }
 
-async function run({ name, paths, env, options = [], isBackground }: Suite) {
-  const vitest = ['bin/test.js', ...paths, ...options]
+async function run({ name, paths = [], kind, except = [], env, isBackground }: Suite) {
+  const vitest = ['bin/test.js', ...paths, ...except.map((path) => `--exclude=${path}{,/**}`)]
+  if (kind !== undefined) vitest.push(`--project=${kind}`)
   const child = spawn(process.execPath, isBackground ? [...vitest, ...BACKGROUND_OPTIONS] : vitest, {
     cwd: ROOT,
     // A size that the caller sets takes precedence.

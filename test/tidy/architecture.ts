@@ -304,6 +304,7 @@ export const programs: readonly string[] = [
   'test/fuzz/same-input.ts',
   'test/platforms/imitate.ts',
   'test/programs/bundle-programs.ts',
+  'test/suites/real-world-guard.ts',
   'test/suites/run-directory.ts',
   'test/programs/quiet-logger.ts',
   'test/proof/write-runs.ts',

@@ -15,6 +15,7 @@ import { checkImports } from './rules/imports.ts'
 import { checkLinks } from './rules/links.ts'
 import { checkOldestNode } from './rules/oldest-node.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
+import { checkTestKinds } from './rules/test-kinds.ts'
 import { checkWords, type TextFile } from './rules/words.ts'
 import type { SourceFile } from './source-file.ts'
 
@@ -50,6 +51,7 @@ test.for([
   ['nothing is exported as default', checkDefaultExports],
   ['nothing is passed on but by the entries', checkBarrels],
   ['no test runs alone', checkOnly],
+  ['only a system test uses the real clock, a socket or a process', checkTestKinds],
 ] as const)('%s', ([, check]) => {
   expect(files.length).toBeGreaterThan(0)
   expect(check(files)).toEqual([])
@@ -88,6 +90,8 @@ function textFiles(): TextFile[] {
 
 test('every path in test/suites/suites.ts exists', () => {
   // Vitest ignores a path that matches nothing, so the tests of a moved file would silently stop running at their full size.
-  const paths = Object.values(tiers).flatMap((suites) => suites.flatMap(({ paths }) => paths))
+  const paths = Object.values(tiers).flatMap((suites) =>
+    suites.flatMap(({ paths = [], except = [] }) => [...paths, ...except]),
+  )
   expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([])
 })
