@@ -151,6 +151,7 @@ test('start joins a transaction, repairs refuse one, and options of other librar
       await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject({ code: 'invalid' })))
     })
     expect((await run.state())?.state).toBe('running')
+    // @ts-expect-error: an option of another library.
     await saga.start(undefined, { id: 'b', workflowId: 'b' })
     expect(logger.entries).toMatchObject([
       { message: 'saga.start ignores the option "workflowId": use `id`' },

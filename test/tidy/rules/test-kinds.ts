@@ -2,6 +2,7 @@ import { kindOf, REAL_WORLD_ADVICE } from '../../suites/kinds.ts'
 import type { Import, Mention, SourceFile } from '../source-file.ts'
 
 const REAL_MODULES = /^node:(child_process|cluster|dgram|https?|http2|net|tls|worker_threads)$/
+const FAKE_CLOCK = /vi\.useFakeTimers\(|vi\.spyOn\(performance, 'now'\)/
 const REAL_TIMERS = new Set(['setTimeout', 'setInterval'])
 
 const isRealImport = ({ from, typeOnly, names }: Import): boolean =>
@@ -17,7 +18,7 @@ export function checkTestKinds(files: readonly SourceFile[]): string[] {
   return files
     .filter(({ path }) => path.endsWith('.test.ts') && kindOf(path) !== 'system')
     .flatMap(({ path, text, imports, globals }) => {
-      const clocks = text.includes('vi.useFakeTimers(') ? [] : globals.filter(isRealClock)
+      const clocks = FAKE_CLOCK.test(text) ? [] : globals.filter(isRealClock)
       return [
         ...imports.filter(isRealImport).map(({ line, from }) => `${path}:${line} imports ${from}`),
         ...clocks.map(({ line, name }) => `${path}:${line} uses ${name}`),
