@@ -10,6 +10,7 @@ import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { limits } from '../ports/key-value/limits.ts'
 import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
+import { freePorts } from '../proof/clusters/free-ports.ts'
 import { FaultInjector } from '../runtime/node/network/fault-injector.ts'
 import type { ServedLeases, ServedMembers } from './api/dependencies.ts'
 import { controlFaults } from './faults/control-faults.ts'
@@ -64,7 +65,7 @@ beforeEach(async () => {
 
 afterEach(() => server.close({ timeoutMs: 0 }))
 
-const start = (options: { allowFaults: boolean; httpPort?: number }) =>
+const start = async (options: { allowFaults: boolean; httpPort?: number }) =>
   startServer({
     node: {
       status: () => current,
@@ -84,7 +85,8 @@ const start = (options: { allowFaults: boolean; httpPort?: number }) =>
     leases: {} as ServedLeases,
     members: {} as ServedMembers,
     httpHost: '127.0.0.1',
-    httpPort: 0,
+    // Some tests use the port after the server has closed.
+    httpPort: (await freePorts(1))[0]!,
     faults,
     log: createLog({ write: (line) => logLines.push(line) }),
     ...options,

@@ -8,7 +8,7 @@ import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { translations } from '../../src/dashboard/ui/view/messages/translations.ts'
 import { tourMessages } from '../../src/dashboard/ui/view/tour-messages.ts'
-import { freeBasePort } from '../launch/free-base-port.ts'
+import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 
 const root = join(import.meta.dirname, '../..')

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { Descendants } from '../../src/cli/child-process/descendants.ts'
 import { askSupervisor } from '../../src/cluster/supervisor/control-client.ts'
-import { freeBasePort } from './free-base-port.ts'
+import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { type City, npmStart, SHOP_IS_OPEN, writeSomeCities } from './npm-start.ts'
 
 const SOON = { timeout: 90_000, interval: 500 }

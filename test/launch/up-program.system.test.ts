@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Descendants } from '../../src/cli/child-process/descendants.ts'
 import { askSupervisor } from '../../src/cluster/supervisor/control-client.ts'
+import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { skipWithout } from '../suites/system-features.ts'
-import { freeBasePort } from './free-base-port.ts'
 
 const MAIN = join(import.meta.dirname, '../../src/cli/main.ts')
 const SOON = { timeout: 60_000, interval: 50 }

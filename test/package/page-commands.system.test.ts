@@ -3,8 +3,7 @@
 import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { requireFreePorts } from '../../src/cli/cluster/free-ports.ts'
-import { addressesOf, layoutOf } from '../../src/cluster/local/layout.ts'
+import { freeBasePort, freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { Terminal } from '../launch/terminal.ts'
 import { codeBlocks, listPages, readPage, toldOutput } from '../pages/page.ts'
 import { systemHas } from '../suites/system-features.ts'
@@ -18,7 +17,7 @@ const POLL = { timeout: 120_000 }
 
 describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () => {
   test('the local cluster page work in a fresh clone', async () => {
-    const port = await freePortRange()
+    const port = await freeBasePort()
     const page = (await readPage(LOCAL_CLUSTER))
       .replaceAll(REPOSITORY, `'${ROOT}'`)
       .replaceAll(':8080', `:${port}`)
@@ -54,7 +53,7 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
     for (const line of commandsOf(page)) {
       if (line.startsWith('node ')) await savePrograms(page, terminal)
       if (line !== 'npx dure postgres') output = await terminal.run(line)
-      else await terminal.start(`${line} --port ${await freePortRange()}`).printed('postgres://')
+      else await terminal.start(`${line} --port ${(await freePorts(1))[0]}`).printed('postgres://')
     }
     expect(output).toMatch(/^mails +1 +0 +0 +0 /m)
   })
@@ -65,7 +64,7 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
     const lines = commandsOf(page.slice(0, page.indexOf('## After a restore')))
     // Both clusters move by the same distance, so ports that collide on the page also collide here.
     const basePort = /(?<=--base-port )\d+/
-    const distance = (await freePortRange()) - Number(basePort.exec(page))
+    const distance = (await freeBasePort(400)) - Number(basePort.exec(page))
     await using terminal = new Terminal()
     await terminal.run(`npm init -y && npm install --prefer-offline --no-audit '${await packedPackage()}'`)
     expect(lines).toContainEqual(expect.stringMatching(/^npx dure get/))
@@ -106,18 +105,4 @@ async function expectToWatch(line: string, terminal: Terminal): Promise<void> {
   await expect.poll(() => terminal.run('npx dure put KR/new 1').then(watch.output), POLL).toContain('KR/new')
   await watch.interrupt()
   expect(watch.output()).toContain('--from')
-}
-
-/** Finds 400 free ports in a row, which is enough for two clusters, and returns the first. */
-async function freePortRange(): Promise<number> {
-  let cause: unknown
-  for (let port = 21_000; port < 22_600; port += 400) {
-    try {
-      for (const base of [port, port + 200]) await requireFreePorts(addressesOf(layoutOf(99, base)))
-      return port
-    } catch (error) {
-      cause = error
-    }
-  }
-  throw new Error('found no 400 free ports from 21000 on', { cause })
 }

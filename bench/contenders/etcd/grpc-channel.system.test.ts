@@ -1,6 +1,7 @@
 import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
+import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { GrpcChannel } from './grpc-channel.ts'
 
 /** A gRPC server of one method, on a free port. */
@@ -57,11 +58,9 @@ test('a connection that ends before the answer is an error', async () => {
   await expect(call((stream) => stream.session?.destroy())).rejects.toThrow()
 })
 
-test('nobody listening is an error', async () => {
-  const server = await serve(() => {})
-  const address = addressOf(server)
-  await new Promise((resolve) => server.close(resolve))
-  const channel = new GrpcChannel(address, 1)
+test('a call fails if nothing listens at the address', async () => {
+  const [port] = await freePorts(1)
+  const channel = new GrpcChannel(`127.0.0.1:${port}`, 1)
   await expect(channel.call('/a.Service/Method', Buffer.alloc(5))).rejects.toThrow('ECONNREFUSED')
   channel.close()
 })

@@ -1,17 +1,13 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { createSocket, type Socket } from 'node:dgram'
-import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
-import { addressesOf, layoutOf } from '../../cluster/local/layout.ts'
+import { freeBasePort, releaseBasePort } from '../../proof/clusters/free-ports.ts'
 import { removeSync } from '../../runtime/node/platform/files.ts'
-import { requireFreePorts } from '../cluster/free-ports.ts'
 import { type Ran, runInProcess } from './run-in-process.ts'
 
 const MAIN = join(import.meta.dirname, '../main.ts')
-const PORT_ATTEMPTS_MAX = 100
 const ENVIRONMENT = {
   ...process.env,
   NO_COLOR: '1',
@@ -22,37 +18,16 @@ const ENVIRONMENT = {
 export class TestCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'dure-cli-'))
   readonly basePort: number
-  #reservation: Socket | undefined
   #up: ChildProcess | undefined
   #messages = ''
 
-  private constructor(reservation: Socket) {
-    this.#reservation = reservation
-    this.basePort = reservation.address().port
+  private constructor(basePort: number) {
+    this.basePort = basePort
   }
 
-  /**
-   * Creates a test cluster with free ports. It binds the base port for UDP, so that no parallel test takes these ports
-   * while the nodes are stopped.
-   */
+  /** Creates a test cluster. Its ports stay reserved until `dispose`, even while the nodes are stopped. */
   static async create(): Promise<TestCluster> {
-    for (let attempt = 1; ; attempt++) {
-      // Choose a base port below the operating system's range of ephemeral ports.
-      const basePort = 12_000 + 200 * Math.floor(Math.random() * 90)
-      const reservation = createSocket('udp4').unref()
-      try {
-        const bound = once(reservation, 'listening')
-        reservation.bind({ port: basePort, address: '127.0.0.1', exclusive: true })
-        await bound
-        await requireFreePorts(addressesOf(layoutOf(5, basePort)))
-        return new TestCluster(reservation)
-      } catch (cause) {
-        // The ports are reserved or in use, so try others.
-        reservation.close()
-        if (attempt === PORT_ATTEMPTS_MAX)
-          throw new Error(`found no free base port on 127.0.0.1 in ${attempt} attempts`, { cause })
-      }
-    }
+    return new TestCluster(await freeBasePort())
   }
 
   /** Everything that `dure up` has written to stderr so far. */
@@ -121,8 +96,7 @@ export class TestCluster {
 
   async dispose(): Promise<void> {
     await this.stop()
-    this.#reservation?.close()
-    this.#reservation = undefined
+    releaseBasePort(this.basePort)
     removeSync(this.directory)
   }
 

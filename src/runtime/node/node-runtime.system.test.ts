@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
+import { freePorts } from '../../proof/clusters/free-ports.ts'
 import { promised } from '../testing/promises.ts'
 import { createNodeRuntime, type NodeRuntime, type NodeRuntimeOptions } from './node-runtime.ts'
 
@@ -81,15 +82,15 @@ test('random numbers differ, unless there is a seed', async () => {
 })
 
 test('closing frees the port and the directory, and silences timers', async () => {
-  const first = await runtimeWith()
-  const address = first.network.address!
+  const [port] = await freePorts(1)
+  const network = { framing: tcpFraming, clusterId: 'test', nodeId: 1, listen: `127.0.0.1:${port}` }
+  const first = await runtimeWith({ network })
   await promised((done) => first.disk.lock(done))
   let fired = 0
   first.timer(5, () => fired++)
   first.soon(() => fired++)
   await first.close()
   first.timer(1, () => fired++)
-  const network = { framing: tcpFraming, clusterId: 'test', nodeId: 1, listen: address }
   const second = await runtimeWith({ network })
   await promised((done) => second.disk.lock(done))
   await new Promise<void>((resolve) => second.timer(20, resolve))

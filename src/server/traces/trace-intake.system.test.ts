@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { freePorts } from '../../proof/clusters/free-ports.ts'
 import { createLog } from '../log/log.ts'
 import { type RunningServer, type ServerOptions, startServer } from '../start-server.ts'
 import { TraceIntake } from './trace-intake.ts'
@@ -14,7 +15,8 @@ beforeAll(async () => {
     const served = {
       node: { status },
       httpHost: '127.0.0.1',
-      httpPort: 0,
+      // The other nodes still send to this port after its server has closed.
+      httpPort: (await freePorts(1))[0],
       log: createLog({ write: () => {} }),
     }
     servers.push(await startServer(served as unknown as ServerOptions))

@@ -1,6 +1,7 @@
 import { createServer, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
+import { freePorts } from '../../../proof/clusters/free-ports.ts'
 import { Connection } from './connection.ts'
 import type { CallResult } from './grpc-status.ts'
 
@@ -70,10 +71,11 @@ test('a truncated response, and a connection that ends before it, are unavailabl
   expect(ended).toMatchObject({ status: 14, wasNotSent: false })
 })
 
-test('on a connection that is closed nothing leaves', async () => {
+test('a call on a closed connection is not sent', async () => {
+  const [port] = await freePorts(1)
   const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const authority = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve))
+  const authority = `127.0.0.1:${port}`
   const connection = await Connection.open({ authority, tls: undefined }, 1_000)
   connection.close()
   const ended = await new Promise<CallResult>((resolve) => {

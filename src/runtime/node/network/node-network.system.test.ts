@@ -5,6 +5,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { tcpFraming } from '../../../cluster/wire/frame/tcp-framing.ts'
 import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
+import { freePorts } from '../../../proof/clusters/free-ports.ts'
 import { type Endpoint, endpoint } from '../../network.ts'
 import { type NetworkUnderTest, networkCases } from '../../testing/network-cases.ts'
 import { NodeRandom } from '../node-random.ts'
@@ -45,23 +46,21 @@ const node = (nodeId: number, options: Partial<NodeNetworkOptions> = {}) =>
   open({ nodeId, listen: '127.0.0.1:0', ...options })
 
 async function pair(): Promise<NetworkUnderTest> {
-  const one = await node(1)
-  const addressOfOne = one.address!
+  // Node 1 restarts on its port, so the port must be reserved.
+  const [portOfOne, unusedPort] = await freePorts(2)
+  const addressOfOne = `127.0.0.1:${portOfOne}`
+  const one = await node(1, { listen: addressOfOne })
   const two = await node(2, { peers: new Map([[1, addressOfOne]]) })
   one.setPeers(new Map([[2, two.address!]]))
   two.onMessage(() => {})
   const client = await open({ clusterId: '' })
-  const nobody = createServer().listen(0, '127.0.0.1')
-  await once(nobody, 'listening')
-  const { port } = nobody.address() as { port: number }
-  nobody.close()
   one.onMessage(() => {})
   return {
     one,
     two,
     client,
     addressOfOne,
-    addressOfNobody: `127.0.0.1:${port}`,
+    addressOfNobody: `127.0.0.1:${unusedPort}`,
     until,
     stopOne: () => one.close(),
     startOne: () => node(1, { listen: addressOfOne, peers: new Map([[2, two.address!]]) }),
@@ -290,13 +289,14 @@ test('a member that comes back is dialed when it dials, not after the backoff', 
   const turnUntil = async (condition: () => boolean): Promise<void> => {
     while (!condition()) await new Promise((resolve) => setImmediate(resolve))
   }
+  const [port] = await freePorts(1)
   let attempts = 0
   const nobody = createServer((socket) => {
     attempts++
     socket.destroy()
-  }).listen(0, '127.0.0.1')
+  }).listen(port, '127.0.0.1')
   await once(nobody, 'listening')
-  const address = `127.0.0.1:${(nobody.address() as { port: number }).port}`
+  const address = `127.0.0.1:${port}`
   const two = await node(2, { peers: new Map([[1, address]]) })
   two.onMessage(() => {})
   await turnUntil(() => attempts === 1)
@@ -336,11 +336,9 @@ test('a client over the connection limit gets an error, and members can still co
   })
 })
 
-test('a member that is not where the others look for it is answered on the connection that it dialed', async () => {
-  const nobody = await node(9)
-  const old = nobody.address!
-  await nobody.close()
-  const one = await node(1, { peers: new Map([[2, old]]) })
+test('a member whose configured address is wrong is answered on the connection that it dialed', async () => {
+  const [unusedPort] = await freePorts(1)
+  const one = await node(1, { peers: new Map([[2, `127.0.0.1:${unusedPort}`]]) })
   one.onMessage((from) => void one.send(from, utf8('heard')))
   const two = await node(2, { peers: new Map([[1, one.address!]]) })
   const heard: string[] = []

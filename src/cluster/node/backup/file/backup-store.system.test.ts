@@ -10,6 +10,7 @@ import { contentsText } from '../../../../cli/copy/show-contents.ts'
 import { runInProcess } from '../../../../cli/testing/run-in-process.ts'
 import { concatBytes, utf8 } from '../../../../foundation/bytes.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
+import { freePorts } from '../../../../proof/clusters/free-ports.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import { BackupWriter } from '../../../storage/snapshot/backup-writer.ts'
 import { rowOfGroup } from '../../../storage/snapshot/partition-rows.ts'
@@ -88,7 +89,8 @@ test('a directory is backed up by its program while that runs, and by the comman
 })
 
 test('a client of a cluster gets an error that explains how to take a backup', async () => {
-  await using dure = await open({ connect: ['127.0.0.1:1'] })
+  const [port] = await freePorts(1)
+  await using dure = await open({ connect: [`127.0.0.1:${port}`] })
   await expect(dure.backup(at('x.dure'))).rejects.toMatchObject({
     code: 'unsupported',
     message: expect.stringContaining('--http'),
