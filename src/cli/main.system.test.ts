@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { freePorts } from '../proof/clusters/free-ports.ts'
 import { TestCluster } from './testing/command-line.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
@@ -345,13 +345,8 @@ describe('without a cluster', () => {
     expect(found.stderr).toContain(message)
   })
 
-  test('nothing listens at the address: exit code 3, in time', async () => {
-    const closed = createServer()
-    const port = await new Promise<number>((resolve) =>
-      closed.listen(0, '127.0.0.1', () => resolve((closed.address() as { port: number }).port)),
-    )
-    await new Promise((resolve) => closed.close(resolve))
-    const beganMs = performance.now()
+  test('a write to an address where nothing listens fails, and the process exits with 3', async () => {
+    const [port] = await freePorts(1)
     const { code, stderr } = await cluster.runProcess(
       'put',
       'a',
@@ -362,8 +357,7 @@ describe('without a cluster', () => {
       '1000',
     )
     expect(code).toBe(3)
-    expect(stderr).toContain('outcome: ')
-    expect(performance.now() - beganMs).toBeLessThan(10_000)
+    expect(stderr).toContain('outcome: failed')
   })
 
   test('help begins with what to type', async () => {

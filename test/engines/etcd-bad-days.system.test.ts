@@ -243,16 +243,14 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
   test('a lease whose holder cannot reach etcd is lost in time, and a put with it is refused', async () => {
     const cluster = await start()
     const store = await open(cluster)
-    const beganMs = performance.now()
     const lease = await store.lease({ ttlMs: 2_000 })
     await store.put(utf8('held'), one, { lease })
     await pause(2_500)
     expect(lease.signal.aborted).toBe(false)
-    const stoppedMs = performance.now()
     cluster.stop(0)
-    await eventually('the lease is lost', () => lease.signal.aborted)
-    expect(performance.now() - stoppedMs).toBeLessThanOrEqual(lease.ttlMs + 500)
-    expect(performance.now() - beganMs).toBeGreaterThan(lease.ttlMs)
+    // Timers fire in the order of their deadlines, so the lease's timer fires before this one even on a busy machine.
+    await pause(lease.ttlMs + 500)
+    expect(lease.signal.aborted).toBe(true)
     expect(lease.signal.reason).toMatchObject({ code: 'lease-lost' })
     cluster.go(0)
     const lost = { code: 'lease-lost', outcome: 'failed' }

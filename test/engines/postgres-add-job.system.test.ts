@@ -69,6 +69,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
   test.each([...cases.entries()])('it writes the rows of queue.add: %d %j', async (at, options) => {
     const [queue, data] = [`rows-${at}`, JSON.stringify(AWKWARD)]
     const { key: group, priority = 0, idempotencyKey, runAt } = options
+    const beforeMs = Date.now()
     const id = await addJob(await connect(), {
       queue,
       data,
@@ -80,7 +81,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     const rows: StoredRow[] = []
     for await (const row of dure.store.range(prefixRange(utf8(`+queue\0${queue}\0`)))) rows.push(row)
     const { addedAt, order, dueAt } = decodeJob(rows[0]!)
-    expect(Math.abs(addedAt - Date.now())).toBeLessThan(60_000)
+    expectSince(beforeMs, addedAt)
     // The library builds the same job at the same moment, with the same random digits.
     const random = { next: () => 0, id: () => Number.parseInt(id.slice(13, 21), 36) } as never
     const captured = { data: utf8(data), moment: { atMs: addedAt, order: order! }, group }
@@ -107,7 +108,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     expect(await jobs.add(3, { idempotencyKey: 'a' })).toMatchObject({ isDuplicate: true })
     const state = await jobs.get('a').state()
     expect(state).toMatchObject({ state: 'delayed', data: 1 })
-    expect((state!.dueAtMs! - startMs) / 3_600_000).toBeCloseTo(1, 1)
+    expectSince(startMs, state!.dueAtMs! - 3_600_000)
   })
 
   test('the jobs of a key run in the order of the calls', async () => {
@@ -207,3 +208,9 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     await expect.poll(() => handled, PATIENT).toEqual([1])
   })
 })
+
+/** Expects a time between `startMs` and now. The server shares this machine's clock, but may round up. */
+function expectSince(startMs: number, atMs: number): void {
+  expect(atMs).toBeGreaterThanOrEqual(startMs)
+  expect(atMs).toBeLessThanOrEqual(Date.now() + 1)
+}

@@ -53,14 +53,18 @@ export const pgPrograms: Programs<pg.Pool> = {
     await client.query(INSERT)
     return first === (await pid())
   }),
-  'reports a timeout while the write still runs': onClient(async (client) => {
-    const startMs = performance.now()
-    const write = { text: 'delete from item where (select pg_sleep(3)) is null', query_timeout: 50 }
-    await Promise.allSettled([client.query(write)])
-    const isEarly = performance.now() - startMs < 2_500
-    await (client as unknown as pg.Client).end()
-    return isEarly
-  }),
+  'reports a timeout while the write still runs': (pool) =>
+    onClient(async (blocker) => {
+      await blocker.query('begin')
+      await blocker.query('lock table item')
+      return onClient(async (client) => {
+        // The write cannot finish until the lock is released, which happens only after the timeout is reported.
+        const write = { text: 'delete from item where false', query_timeout: 50 }
+        const [{ status }] = await Promise.allSettled([client.query(write)])
+        await Promise.all([(client as unknown as pg.Client).end(), blocker.query('rollback')])
+        return status
+      })(pool)
+    })(pool),
 }
 
 const onConnection =

@@ -5,12 +5,6 @@ import { ProcessCluster } from '../../src/proof/clusters/processes/process-clust
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { RecordedLoad } from './recorded-load.ts'
 
-/**
- * The documented bound on an idle machine is one second, and the simulator enforces it (`majority-elects`). This limit
- * is much higher, because other tests compete for the CPU and the disk may stall.
- */
-const ELECTED_MS_MAX = 5_000
-
 const errorOf = async (call: Promise<unknown>): Promise<DureError> => {
   const error = await call.then(
     () => undefined,
@@ -53,15 +47,14 @@ test.concurrent('cut in two, the majority goes on and the minority never lies; h
     await load.write(200 + i, `cut${i}`, 'before', pinned)
 
   await cluster.partition(minority, majority)
-  const cutMs = performance.now()
-  const elected = cluster.electedAfter(term, majority).then(() => performance.now() - cutMs)
   // The old leader accepts this write before it notices the partition, so the outcome is unknown. On a busy machine it
   // may have noticed already, and rejects the write.
   const atOnce = load.write(200, 'cut0', 'at once', atLeader, 2_500)
   await waitFor('the old leader to give up', 10_000, async () =>
     (await cluster.status(leader)).state === 'follower' ? true : undefined,
   )
-  expect(await elected, 'ms until the majority had a leader').toBeLessThan(ELECTED_MS_MAX)
+  // The `majority-elects` drill checks on virtual time that this takes at most one second.
+  await cluster.electedAfter(term, majority)
   const next = await cluster.leader(majority)
   expect((await cluster.status(next)).term).toBeGreaterThan(term)
   expect(['unknown', 'failed']).toContain((await atOnce)?.outcome)

@@ -221,30 +221,39 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     expect(await page.title()).not.toBe('broken')
   })
 
-  test('a hundred thousand operations open soon, in a small file, and follow the hand', async () => {
+  test('a report of 100,000 operations is small, and opens and zooms without quadratic work', async () => {
     const html = renderReport(largeRecord(100_000))
     expect(html.length).toBeLessThan(8e6)
     writeFileSync(join(directory, 'large.html'), html)
-    const startMs = performance.now()
     const page = await visit('large')
-    // It takes under two seconds on an idle machine. The limits only catch quadratic work, because other tests share the processor.
-    expect(performance.now() - startMs).toBeLessThan(60_000)
+    const processorMs = await processorClockOf(page)
+    // Opening takes under two seconds of processor time. The limits only catch quadratic work.
+    const openedMs = await processorMs()
+    expect(openedMs).toBeLessThan(30_000)
     expect(await found(page)).toBe('100\u202f000 operations')
-    const drawMs = await page.evaluate<number>(`(async () => {
-      const beganMs = performance.now()
+    await page.evaluate(`(async () => {
       for (let i = 0; i < 5; i++) {
         document.querySelector('#zoom-in').click()
         await new Promise(requestAnimationFrame)
       }
-      return (performance.now() - beganMs) / 5
     })()`)
-    expect(drawMs).toBeLessThan(4_000)
+    expect(((await processorMs()) - openedMs) / 5).toBeLessThan(4_000)
     await filterOf(page).getByLabel('Key').fill('account/77')
     await expect.poll(() => found(page)).toMatch(/^300 of/)
     await page.locator('.summary a').first().click()
     await expect.poll(() => page.locator('#operation').textContent()).toContain('stale-read')
   })
 })
+
+/** Returns a function that reads the processor time that the page's renderer process has used since it started. */
+async function processorClockOf(page: Page): Promise<() => Promise<number>> {
+  const session = await page.context().newCDPSession(page)
+  await session.send('Performance.enable')
+  return async () => {
+    const { metrics } = await session.send('Performance.getMetrics')
+    return 1_000 * metrics.find(({ name }) => name === 'ProcessTime')!.value
+  }
+}
 
 const filterOf = (page: Page) => page.locator('#filter')
 

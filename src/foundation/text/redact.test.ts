@@ -49,7 +49,7 @@ test('a refused argument is redacted before it is shortened, also without a sche
   expect(described('app:secret@db')).toBe('"app:***@db"')
 })
 
-test('takes linear time', () => {
+test('redaction takes linear processor time', () => {
   for (const part of [
     '://a:',
     '://a:b ',
@@ -65,11 +65,12 @@ test('takes linear time', () => {
     ' ',
   ]) {
     const text = part.repeat(200_000 / part.length)
-    const startMs = performance.now()
+    const before = process.threadCpuUsage()
     redactPasswords(`${text}@`)
     redactPasswords(`pass ${text}`)
+    const { user, system } = process.threadCpuUsage(before)
     // A pattern with quadratic running time would take about a minute on this input.
-    expect(performance.now() - startMs, part).toBeLessThan(5_000)
+    expect((user + system) / 1_000, part).toBeLessThan(5_000)
   }
 })
 

@@ -84,10 +84,15 @@ test('a node of an older version has no timeline, and its state is that of its s
   expect([life, states.at(-1)]).toMatchObject(['running', { state: 'follower', term: 3, leader_id: 2 }])
 })
 
-test('times of a machine whose clock is an hour ahead are brought to ours', async () => {
+test('timestamps of a node whose clock is an hour ahead are converted to the local clock', async () => {
   answers['/v1/timeline'] = timelineOf(1, Date.now() + 3_600_000)
+  const nowMs = () => Math.round(performance.timeOrigin + performance.now())
+  const beforeMs = nowMs()
   const { states } = await look()
-  expect(Math.abs(states[0]!.at_ms - (Date.now() - 1_000))).toBeLessThan(10_000)
+  // The state is one second older than the response.
+  const respondedMs = states[0]!.at_ms + 1_000
+  expect(respondedMs).toBeGreaterThanOrEqual(beforeMs)
+  expect(respondedMs).toBeLessThanOrEqual(nowMs())
 })
 
 test('what was reported in a round is not reported again', async () => {

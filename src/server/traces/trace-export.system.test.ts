@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -100,17 +101,18 @@ test('Zipkin receives the publisher of an event, even if that span comes after t
   expect(callers).toEqual(['2 -', '2 shop', '1 -', '3 shop'])
 })
 
-test('a node that stops does not wait for a collector that is silent', async () => {
-  const silent = createServer(() => {})
-  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
-  const url = new URL(`http://127.0.0.1:${(silent.address() as AddressInfo).port}`)
-  const passingOn = new TraceExport({ url, share: 1 }, { warn: vi.fn() })
-  new TraceCollector(passingOn).add(read(spanOf('a', '1')))
-  await passingOn.close()
-  expect(passingOn.passedOn).toBe(0)
-  silent.closeAllConnections()
-  silent.close()
-}, 8_000)
+test('closing waits only one second for a collector that does not respond', async () => {
+  const { exporter } = exporting('1')
+  vi.stubGlobal('fetch', async (_url: URL, { signal }: { readonly signal: AbortSignal }) => {
+    await once(signal, 'abort')
+    throw signal.reason
+  })
+  const closed = vi.fn()
+  void exporter.close().then(closed)
+  await vi.advanceTimersByTimeAsync(1_000)
+  expect(closed).toHaveBeenCalled()
+  expect(exporter.passedOn).toBe(0)
+})
 
 test('fields that are null or of another type do not stop the spans for a Zipkin', async () => {
   using zipkin = await collectorThat([])

@@ -83,19 +83,20 @@ describe('the log', () => {
     expect(groups[0]!.entries).toEqual([...large, entry(51)])
   })
 
-  test('says since when the oldest write waits', async () => {
+  test('reports when the oldest pending write began to wait', async () => {
     const disk = new MemoryDisk()
-    const { log, append } = await openTestLog(disk)
+    let nowMs = 0
+    const { log, append } = await openTestLog(disk, { monotonicMs: () => nowMs })
     await disk.idle()
     expect(log.waitingSinceMs).toBeUndefined()
     disk.hold()
-    const before = performance.now()
+    nowMs = 100
     const appended = append({ group: group(1), entries: entries(1, 1) })
-    expect(log.waitingSinceMs).toBeGreaterThanOrEqual(before)
+    expect(log.waitingSinceMs).toBe(100)
     await Promise.resolve()
-    const since = log.waitingSinceMs
+    nowMs = 200
     const later = append({ group: group(1), entries: entries(2, 2) })
-    expect(log.waitingSinceMs).toBe(since)
+    expect(log.waitingSinceMs).toBe(100)
     disk.release()
     await appended
     await later

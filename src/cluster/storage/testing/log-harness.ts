@@ -23,6 +23,7 @@ export async function openTestLog(
   options: {
     readonly segmentBytes?: number
     readonly owner?: typeof owner
+    readonly monotonicMs?: () => number
   } = {},
 ): Promise<TestLog> {
   const aborted: Error[] = []
@@ -30,7 +31,7 @@ export async function openTestLog(
     openLog(
       {
         disk: disk.attach(),
-        clock: { monotonicMs: () => performance.now(), wallMs: () => 0 },
+        clock: { monotonicMs: options.monotonicMs ?? (() => 0), wallMs: () => 0 },
         random: new SeededRandom(disk.syncs.length + 1),
         abort: (reason) => aborted.push(reason),
         soon: queueMicrotask,

@@ -1,5 +1,5 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { waitFor } from '../wait-for.ts'
 import { Links } from './links.ts'
@@ -20,10 +20,8 @@ class End {
     socket.on('error', () => {})
   }
 
-  async hears(text: string): Promise<number> {
-    const beganMs = performance.now()
+  async hears(text: string): Promise<void> {
     await waitFor(text, 5_000, async () => this.heard.endsWith(text) || undefined)
-    return performance.now() - beganMs
   }
 }
 
@@ -80,17 +78,20 @@ describe('a proxy before a member', () => {
     await dialled.hears('nobody hears')
   })
 
-  it('is late by the delay of a way, and keeps the order when that shrinks', async () => {
+  it('delays data by the delay of its link, and keeps the order when the delay is removed', async () => {
     const end = await member
     links.delay({ from: '1', to: '2' }, 150)
-    dialled.socket.write('slow,')
-    // Send a second chunk while the link is still delayed.
-    dialled.socket.write('slow too,')
-    await new Promise((resolve) => setTimeout(resolve, 30))
+    const delayMs = vi.spyOn(links, 'delayMs')
+    const sentMs = performance.now()
+    for (const [i, chunk] of ['slow,', 'slow too,'].entries()) {
+      dialled.socket.write(chunk)
+      await waitFor('the proxy to read it', 5_000, async () => delayMs.mock.calls.length > i || undefined)
+    }
     links.delay({ from: '1', to: '2' }, 0)
     dialled.socket.write('fast')
-    const tookMs = await end.hears('slow,slow too,fast')
-    expect(tookMs).toBeGreaterThan(80)
+    await end.hears('slow,slow too,fast')
+    // A busy machine can only make this longer.
+    expect(performance.now() - sentMs).toBeGreaterThan(140)
   })
 
   it('breaks what is broken', async () => {

@@ -177,13 +177,12 @@ test("a browser's EventSource asks again where nobody leads, and others get the 
   watch.mockRestore()
 })
 
-test('when the server stops its watches are notified, and end', async () => {
+test('a stopping server ends its watches with an error, without waiting for its timeout', async () => {
   const reader = await EventReader.open('')
   await put('a', '1')
   await reader.next(1)
-  const beganMs = performance.now()
-  await server.close()
-  expect(performance.now() - beganMs).toBeLessThan(1_500)
+  // If the server waited for the watch, the test would time out.
+  await server.close({ timeoutMs: 3_600_000 })
   const [last] = await reader.next(1)
   expect(dataOf(last!)).toMatchObject({ event: 'error', code: 'closed', retryable: true })
   await expect.poll(() => reader.isOver).toBe(true)
