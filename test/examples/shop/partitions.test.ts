@@ -71,3 +71,20 @@ test('the sample products fill all four partitions', async ({ onTestFailed }) =>
   const ids = Object.keys(sampleProducts).map((sku) => partitionOf(map, Buffer.from(sku), 0).id)
   expect(new Set(ids).size).toBe(4)
 })
+
+test('a search moves on from a node that is cut off from the replicas of a partition', async ({
+  onTestFailed,
+}) => {
+  await using cluster = await testCluster({ nodes: 5, simulated: true, seed: 1, onTestFailed })
+  const before = await Products.open(await cluster.open())
+  for (const [sku, product] of Object.entries(sampleProducts)) await before.save(sku, product)
+  await cluster.sleep(1_000)
+  await cluster.partition([[1, 2], [3], [4], [5]])
+  for (const node of [1, 2]) await cluster.kill(node)
+  await cluster.sleep(5_000)
+
+  const products = await Products.open(await cluster.open())
+  // Each node that lacks a replica costs one partial result at most.
+  for (const _ of [1, 2]) await products.search()
+  expect(await products.search()).toMatchObject({ missing: [] })
+})

@@ -72,18 +72,24 @@ export class GroupTransport implements Transport, Requester {
       if (holder !== undefined) return connections.request(this, holder, request, timeoutMs, endsPage)
     }
     const isRouted = route !== undefined && replicas.request(this, route, request, timeoutMs, done)
-    if (!isRouted) this.#requestCurrent(request, timeoutMs, done)
+    if (!isRouted) {
+      const isSessionRead = request.kind === 'get' && (request.requirements?.after ?? 0) > 0
+      if (isSessionRead || route?.allowsStale) this.#requestAnyReplica(request, timeoutMs, done)
+      else connections.request(this, this.#currentEndpoint, request, timeoutMs, done)
+    }
     this.#findLeaderWhenDue()
   }
 
-  #requestCurrent(request: Request, timeoutMs: number, done: (response: Response) => void): void {
-    const { connections } = this.#dependencies
+  /**
+   * A read that needs no leader moves on from a node that cannot serve it. The replica or the session's write may be on
+   * another side of a network partition, which this client can still reach.
+   */
+  #requestAnyReplica(request: Request, timeoutMs: number, done: (response: Response) => void): void {
     const at = this.#currentEndpoint
-    if (request.kind !== 'get' || (request.requirements?.after ?? 0) === 0)
-      return connections.request(this, at, request, timeoutMs, done)
-    connections.request(this, at, request, timeoutMs, (response) => {
-      // The session's write may be on the other side of a network partition, which this client can still reach.
-      if (response.status === 'error' && response.code === 'unavailable') this.#switchToNext(at)
+    this.#dependencies.connections.request(this, at, request, timeoutMs, (response) => {
+      const isCutOff =
+        response.status === 'error' && (response.code === 'unavailable' || response.code === 'timeout')
+      if (isCutOff) this.#switchToNext(at)
       done(response)
     })
   }
