@@ -29,7 +29,10 @@ function exchange(address: string, line: string): Promise<string> {
     const socket = connect(address)
     socket.setTimeout(RESPONSE_TIMEOUT_MS, () => {
       socket.destroy(
-        new DureError('timeout', `the supervisor did not respond within ${RESPONSE_TIMEOUT_MS} ms`),
+        new DureError(
+          'timeout',
+          `the supervisor did not respond within ${RESPONSE_TIMEOUT_MS} ms: if it was suspended with Ctrl-Z, run fg in its terminal`,
+        ),
       )
     })
     socket.once('error', reject)

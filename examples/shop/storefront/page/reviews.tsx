@@ -12,7 +12,7 @@ const query = signal('')
 const found = poll(() => call<Review[]>('GET', `/reviews?${new URLSearchParams({ q: query.value })}`), 4_000)
 
 /** The replica that serves the list may not have the visitor's reviews yet, so the page adds them. */
-const posted = signal<readonly Review[]>([])
+const posted = signal<readonly Review[]>(JSON.parse(sessionStorage.reviews ?? '[]'))
 
 function shownReviews(): readonly Review[] | undefined {
   if (query.value !== '') return found.data.value
@@ -37,7 +37,8 @@ export function Reviews(): VNode {
     const form = event.currentTarget as HTMLFormElement
     void action.run(async () => {
       const review = await createOnce<Review>('/reviews', 'r', Object.fromEntries(new FormData(form)))
-      posted.value = [review, ...posted.value]
+      posted.value = [review, ...posted.value].slice(0, SHOWN)
+      sessionStorage.reviews = JSON.stringify(posted.value)
       form.reset()
       isPosted.value = true
       await found.refresh()
