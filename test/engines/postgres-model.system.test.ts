@@ -5,7 +5,7 @@ import { realEnvironment } from '../model/harness/real-environment.ts'
 import { runSeed } from '../model/run-seed.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [2, 5, 8, 9], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [2, 5, 8, 9])
 
 describe.runIf(requirePostgres())('the model-based test on PostgreSQL', { timeout: 240_000 }, () => {
   const server = new PostgresServer()

@@ -12,7 +12,7 @@ import { dialects, type TestPool, type TestServers } from './routed-dialects.ts'
 
 const { clock, timer } = nodeTime
 // In seed 230, `lock table` must not take the transaction's snapshot.
-const seeds = testSeeds(process.env.DURE_SEED, [...testSeeds('1-20'), 230], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [...testSeeds('1-20'), 230])
 const PATIENT = { timeout: 60_000 }
 const ALL = 'select id, n from item order by id'
 const insert = (id: number) => `insert into item values (${id}, ${id})`

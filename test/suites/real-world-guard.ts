@@ -4,7 +4,7 @@ import childProcess from 'node:child_process'
 import { syncBuiltinESMExports } from 'node:module'
 import { Server, Socket } from 'node:net'
 import timers from 'node:timers/promises'
-import { afterAll } from 'vitest'
+import { afterAll, vi } from 'vitest'
 import { REAL_WORLD_ADVICE } from './kinds.ts'
 
 const STATE = Symbol.for('dure.test.realWorldGuard')
@@ -15,6 +15,8 @@ const isInstalled = STATE in shared
 const state = (shared[STATE] ??= { firstUse: undefined, timeouts: [] })
 
 if (!isInstalled) {
+  // Vitest's fake timers probe `setTimeout` once, on their first use.
+  vi.isFakeTimers()
   // `testDure` imports its timers from `node:timers`, so it is exempt. They only let pending I/O finish.
   watch(globalThis, ['setTimeout', 'setInterval'], 'a real timer')
   watch(timers, ['setTimeout', 'setInterval'], 'a real timer')

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { testSeeds } from '../simulation/scenarios/testing/test-seeds.ts'
 import { runHealingSeed } from './run-healing-seed.ts'
 
-const seeds = new Set([1, 2, 3, ...testSeeds(process.env.DURE_SEED, [], 0)])
+const seeds = new Set([1, 2, 3, ...testSeeds(process.env.DURE_SEED, [])])
 
 test.for([...seeds])(
   'seed %i keeps every write, and restores its replicas after each failure',

@@ -9,8 +9,8 @@ import { describeSeeds, testSeeds } from './scenarios/testing/test-seeds.ts'
 import { TallyKeeper } from './tally.ts'
 
 /** Together these seeds reach every code path that has a coverage mark. `npm run test:long` runs more seeds. */
-const FIXED = [1018, 1026]
-const FRESH = 1
+const SEEDS = [1018, 1026, 1]
+const FIRST_EXTRA_SEED = 2_000
 const MORE_MAX = 24
 const VIRTUAL_MS_MIN = 60_000
 
@@ -19,17 +19,17 @@ const SHORT = { nodeCount: 3, faultPhaseMs: 10_000, operationsPerSecond: 50 }
 
 describe('the standing check', { timeout: 1_800_000 }, () => {
   test('whatever goes wrong with networks, disks, processes and clocks, clients see one copy', () => {
-    const seeds = testSeeds(process.env.DURE_SEED, FIXED, FRESH)
+    const seeds = testSeeds(process.env.DURE_SEED, SEEDS)
     console.log(describeSeeds(seeds))
     const keeper = new TallyKeeper()
     for (const seed of seeds) keeper.add(standingRun(seed))
     // If a code path with a coverage mark was never reached, run a few more seeds to rule out bad luck. Skip this if
     // the user selected fewer seeds than the default, because full coverage is not expected then.
-    const isWhole = seeds.length >= FIXED.length + FRESH
+    const isWhole = seeds.length >= SEEDS.length
     for (let more = 0; isWhole && more < MORE_MAX && keeper.tally.unreached.length > 0; more++) {
-      const [seed] = testSeeds(undefined, [])
+      const seed = FIRST_EXTRA_SEED + more
       console.log(`seed ${seed} more: nothing reached ${keeper.tally.unreached.join(', ')}`)
-      keeper.add(standingRun(seed!))
+      keeper.add(standingRun(seed))
     }
     const { tally } = keeper
     console.log(

@@ -23,7 +23,7 @@ const CONVICTED_BY = [
  */
 const PATIENCE = 10
 
-const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 /** Whether to test every defect of each workload, as `.ci/run` does. By default only the first defect is tested. */
 const isThorough = process.env.DURE_SEED !== undefined
 

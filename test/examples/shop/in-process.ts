@@ -19,10 +19,12 @@ const resets = new WeakMap<Hono, PromiseWithResolvers<Response>>()
 /** Sends requests for `http://NAME` to the routes of that service, until the test ends. */
 export function stubNetwork(): Routes {
   const routes: Routes = new Map()
-  // `guard` belongs to no store, so its circuit breaker would follow the real clock.
+  // `guard` belongs to no store, so its circuit breaker and its timeout would follow the real clock.
   const clock = vi.spyOn(nodeTime.clock, 'monotonicMs').mockImplementation(() => Date.now())
+  const timer = vi.spyOn(nodeTime, 'timer').mockReturnValue({ cancel() {} })
   onTestFinished(() => {
     clock.mockRestore()
+    timer.mockRestore()
     vi.unstubAllGlobals()
   })
   vi.stubGlobal('fetch', async (url: string, init: RequestInit) => {

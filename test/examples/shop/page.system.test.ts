@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import axe from 'axe-core'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { freeBasePort } from '../../launch/free-base-port.ts'
+import { freeBasePort } from '../../../src/proof/clusters/free-ports.ts'
 import { npmStart, SHOP_IS_OPEN, writeSomeCities } from '../../launch/npm-start.ts'
 import { launchChromium, requireChromium } from '../../report/chromium.ts'
 

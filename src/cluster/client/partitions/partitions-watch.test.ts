@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { groupId, logIndex, nodeId } from '../../../foundation/ids.ts'
@@ -113,7 +113,7 @@ test('it continues after a split even if no node can supply the map at first', a
   await watch.ready
   const next = watch[Symbol.asyncIterator]().next()
   left.events.ended(new DureError('unsupported', 'the partition was split'))
-  await vi.waitUntil(() => streams.length === 4)
+  await expect.poll(() => streams.length).toBe(4)
   for (const { events } of streams.slice(2)) events.ready(positionAt(10))
   streams[3]!.put(20)
   expect((await next).value?.version).toBe(20)

@@ -32,7 +32,7 @@ function dureNodes(): ThreadProgram {
 const faults = { everyMs: 2_000, forMs: 2_000 }
 
 describe('our own store as a node of Maelstrom', () => {
-  it.for(testSeeds(process.env.DURE_SEED, [1], 0))(
+  it.for(testSeeds(process.env.DURE_SEED, [1]))(
     'is linearizable while it is cut, killed, paused and delayed (seed %i)',
     async (seed) => {
       const { verdict, summary, calls, problems } = await stagedTest(dureNodes(), {

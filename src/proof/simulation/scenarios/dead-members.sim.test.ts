@@ -19,7 +19,7 @@ import { byClient } from './testing/by-client.ts'
 import { type ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
 import { testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 const [one, two, three, four, five] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]
 const DEAD_AFTER_MS = 8_000
 const keys = [...'abcdefghijkl']

@@ -6,7 +6,7 @@ import { byClient } from './testing/by-client.ts'
 import { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 const PARTITIONS = 64

@@ -6,7 +6,7 @@ import { testSeeds } from './testing/test-seeds.ts'
 
 // Use a fixed seed. SWIM meets its time bounds only with high probability, so random seeds would make these tests
 // flaky.
-const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 const STEP_MS = 10
 const [one, two] = [nodeId(1), nodeId(2)]
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DrivenCluster } from './testing/driven-cluster.ts'
 import { testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 const call = { timeoutMs: 30_000 }
 
 async function stop(cluster: DrivenCluster, id: number): Promise<void> {

@@ -4,7 +4,7 @@ import { DrivenCluster, replacing } from './testing/driven-cluster.ts'
 import { testSeeds } from './testing/test-seeds.ts'
 
 const keys = [...'abcdef']
-const cases = testSeeds(process.env.DURE_SEED, [1], 0).flatMap((seed) =>
+const cases = testSeeds(process.env.DURE_SEED, [1]).flatMap((seed) =>
   ['primary', 'replica'].map((role) => ({ seed, role })),
 )
 

@@ -11,7 +11,7 @@ import { available, get, keysOn, overFeatures, put, strict } from './testing/lea
 import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 const [n1, n2, n3] = [nodeId(1), nodeId(2), nodeId(3)]

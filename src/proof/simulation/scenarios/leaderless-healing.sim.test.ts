@@ -26,7 +26,7 @@ import {
 import type { ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 const [n1, n2, n3, n4, n5] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]

@@ -6,7 +6,7 @@ import { overFeatures, put, read, strict } from './testing/leaderless-keyspace.t
 import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Returns those of `count` candidate keys that are stored on these nodes. */

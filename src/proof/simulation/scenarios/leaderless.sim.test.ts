@@ -16,7 +16,7 @@ import {
 import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('both sides of a network partition keep using a keyspace, and converge afterwards', () => {

@@ -15,7 +15,7 @@ import { overSeeds } from './testing/over-seeds.ts'
 import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 
-const seeds = testSeeds(process.env.DURE_SEED, [], 1)
+const seeds = testSeeds(process.env.DURE_SEED, [1])
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 /**

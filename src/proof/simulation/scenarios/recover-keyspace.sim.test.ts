@@ -20,7 +20,7 @@ const settled = (cluster: DrivenCluster, ...nodes: number[]) =>
 const move = ({ store }: Dure, id: number, ...nodes: number[]) =>
   movePartition({ store, voters: [1, 2, 3, 4, 5, 6, 7].map(nodeId), call }, 'visits', id, nodes.map(nodeId))
 
-describe.for(testSeeds(process.env.DURE_SEED, [1], 0))('seed %i', (seed) => {
+describe.for(testSeeds(process.env.DURE_SEED, [1]))('seed %i', (seed) => {
   /** Partition 1 has the keys before "m", on nodes 1 (its leader), 2 and 3. Partition 2 has a majority on 4 and 5. */
   function play(body: (cluster: DrivenCluster, dure: Dure) => Promise<void>, nodeCount = 5): Promise<void> {
     const cluster = new DrivenCluster(seed, { nodeCount })

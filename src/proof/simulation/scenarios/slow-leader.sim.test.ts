@@ -75,7 +75,7 @@ class Scene {
   }
 }
 
-describe.for(testSeeds(process.env.DURE_SEED, [1], 0))('seed %i', (seed) => {
+describe.for(testSeeds(process.env.DURE_SEED, [1]))('seed %i', (seed) => {
   test.for(causes)(
     'a node with a slow %s hands over once, and leads its partition again when it is fast',
     (cause) => {

@@ -16,7 +16,7 @@ import { movePartition } from '../../../client/partitions/move-partitions.ts'
 import { splitKeyspace } from '../../../client/partitions/split-keyspace.ts'
 import type { EmbeddedNode } from '../../host/node.ts'
 
-const [seed = 1] = testSeeds(process.env.DURE_SEED, [1], 0)
+const [seed = 1] = testSeeds(process.env.DURE_SEED, [1])
 const keyOf = (name: string) => utf8(`visits\0${name}`)
 const mapOn = (node: EmbeddedNode) => node.groups[0]!.stateMachine.keyspaces.maps.get('visits')
 const partitionOn = (node: EmbeddedNode, id = 1) => node.group(groupId(id))

@@ -1,12 +1,6 @@
-import { NodeRandom } from '../../../../runtime/node/node-random.ts'
-
-/** The seeds that tests always run by default. `.ci/run` and `npm run test:long` run more seeds. */
-const FIXED_SEEDS = [1]
-const SEED_MAX = 2 ** 32 - 1
-
 /**
- * The seeds of a test: one fixed and one random. `DURE_SEED` selects one seed to reproduce a failure, or a
- * range such as `1-500`.
+ * The seeds of a test: always the same by default, so that it has the same result on every run. `DURE_SEED` selects
+ * one seed, or a range such as `1-500`. `.ci/run` and `npm run test:long` set it to run more seeds.
  *
  * ```ts
  * const seeds = testSeeds(process.env.DURE_SEED)
@@ -15,15 +9,11 @@ const SEED_MAX = 2 ** 32 - 1
  */
 export function testSeeds(
   asked: string | undefined,
-  fixed: readonly number[] = FIXED_SEEDS,
-  fresh = 1,
+  byDefault: readonly number[] = [1, 1001],
 ): readonly number[] {
-  if (asked !== undefined && asked !== '') {
-    const [first, last = first] = asked.split('-').map(Number)
-    return Array.from({ length: last! - first! + 1 }, (_, i) => first! + i)
-  }
-  const random = new NodeRandom()
-  return [...fixed, ...Array.from({ length: fresh }, () => random.integer(1, SEED_MAX))]
+  if (asked === undefined || asked === '') return byDefault
+  const [first, last = first] = asked.split('-').map(Number)
+  return Array.from({ length: last! - first! + 1 }, (_, i) => first! + i)
 }
 
 export const describeSeeds = (seeds: readonly number[]): string =>

@@ -1,1 +1,0 @@
-export { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
