@@ -1,108 +1,103 @@
 import { expect, test, vi } from 'vitest'
-import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
-
-function clients(count: number): Dure[] {
-  const { clock, timer } = nodeTime
-  const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
-  return Array.from({ length: count }, () => new Dure(new ReferenceStore(model)))
-}
 
 const untilOver = ({ signal }: Claim) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
 
-test('one candidate leads at a time, and the next takes over when it is closed', async () => {
-  const terms: { readonly who: number; readonly token: number }[] = []
-  let leading = 0
-  const candidates = clients(3).map((dure, who) =>
-    dure.elect('billing', async (lead) => {
-      expect(++leading).toBe(1)
-      terms.push({ who, token: lead.token })
+test('one candidate leads at a time, and the next takes over when it is closed', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const terms: { readonly who: number; readonly token: number }[] = []
+    let leading = 0
+    const candidates = Array.from({ length: 3 }, () => start().dure).map((dure, who) =>
+      dure.elect('billing', async (lead) => {
+        expect(++leading).toBe(1)
+        terms.push({ who, token: lead.token })
+        await untilOver(lead)
+        leading--
+      }),
+    )
+    for (let count = 1; count <= 3; count++) {
+      await retry(() => expect(terms.length).toBe(count))
+      const { who } = terms.at(-1)!
+      expect(candidates.map(({ isLeading }) => isLeading)).toEqual([0, 1, 2].map((each) => each === who))
+      await candidates[who]!.close()
+    }
+    expect(new Set(terms.map(({ who }) => who)).size).toBe(3)
+    expect(terms.map(({ token }) => token)).toEqual(terms.map(({ token }) => token).toSorted((a, b) => a - b))
+  }))
+
+test('a candidate remains the leader after its function returns', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const [one, two] = [start().dure, start().dure]
+    const led: string[] = []
+    await using first = one.elect('a', () => led.push('one'))
+    await retry(() => expect(first.isLeading).toBe(true))
+    await using second = two.elect('a', () => led.push('two'))
+    expect(await one.transact(() => 'some time later')).toBe('some time later')
+    expect([led, second.isLeading]).toEqual([['one'], false])
+    await one.close()
+    await retry(() => expect(second.isLeading).toBe(true))
+    await first.ended
+  }))
+
+test('an unknown option is rejected', () =>
+  inVirtualTime(async ({ start }) => {
+    const one = start().dure
+    expect(() => one.elect('a', () => 1, { onerror: () => 1 } as object)).toThrow('did you mean "onError"?')
+    expect(() => one.elect('a', () => 1, { onError: 5 as never })).toThrow('onError is 5')
+  }))
+
+test('a function that throws ends the candidacy, or resigns if there is an onError', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const [one, two] = [start().dure, start().dure]
+    const broken = one.elect('a', () => Promise.reject(new Error('no printer')))
+    await expect(broken.ended).rejects.toThrow('no printer')
+    expect((await one.health()).workers).toMatchObject([{ kind: 'election', state: 'failed' }])
+    await expect(broken.close()).rejects.toThrow('no printer')
+    expect((await one.health()).workers).toEqual([])
+
+    const told: unknown[] = []
+    await using _first = one.elect('b', () => Promise.reject(new Error('no paper')), {
+      onError: (error) => told.push(error),
+    })
+    await retry(() => expect(told.length).toBe(1))
+    await using second = two.elect('b', untilOver)
+    await retry(() => expect(second.isLeading).toBe(true))
+    expect(told).toEqual([new Error('no paper')])
+  }))
+
+test('isLeading is false once the signal has fired, even while the function still runs', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const one = start().dure
+    let afterwards: boolean | undefined
+    const candidate = one.elect('a', async (lead) => {
       await untilOver(lead)
-      leading--
-    }),
-  )
-  for (let count = 1; count <= 3; count++) {
-    await expect.poll(() => terms.length).toBe(count)
-    const { who } = terms.at(-1)!
-    expect(candidates.map(({ isLeading }) => isLeading)).toEqual([0, 1, 2].map((each) => each === who))
-    await candidates[who]!.close()
-  }
-  expect(new Set(terms.map(({ who }) => who)).size).toBe(3)
-  expect(terms.map(({ token }) => token)).toEqual(terms.map(({ token }) => token).toSorted((a, b) => a - b))
-})
+      afterwards = candidate.isLeading
+    })
+    await retry(() => expect(candidate.isLeading).toBe(true))
+    await one.close()
+    await retry(() => expect(afterwards).toBe(false))
+  }))
 
-test('a candidate remains the leader after its function returns', async () => {
-  const [one, two] = clients(2) as [Dure, Dure]
-  const led: string[] = []
-  await using first = one.elect('a', () => led.push('one'))
-  await expect.poll(() => first.isLeading).toBe(true)
-  await using second = two.elect('a', () => led.push('two'))
-  expect(await one.transact(() => 'some time later')).toBe('some time later')
-  expect([led, second.isLeading]).toEqual([['one'], false])
-  await one.close()
-  await expect.poll(() => second.isLeading).toBe(true)
-  await first.ended
-})
-
-test('an unknown option is rejected', () => {
-  const [one] = clients(1) as [Dure]
-  expect(() => one.elect('a', () => 1, { onerror: () => 1 } as object)).toThrow('did you mean "onError"?')
-  expect(() => one.elect('a', () => 1, { onError: 5 as never })).toThrow('onError is 5')
-})
-
-test('a function that throws ends the candidacy, or resigns if there is an onError', async () => {
-  const [one, two] = clients(2) as [Dure, Dure]
-  const broken = one.elect('a', () => Promise.reject(new Error('no printer')))
-  await expect(broken.ended).rejects.toThrow('no printer')
-  expect((await one.health()).workers).toMatchObject([{ kind: 'election', state: 'failed' }])
-  await expect(broken.close()).rejects.toThrow('no printer')
-  expect((await one.health()).workers).toEqual([])
-
-  const told: unknown[] = []
-  await using _first = one.elect('b', () => Promise.reject(new Error('no paper')), {
-    onError: (error) => told.push(error),
-  })
-  await expect.poll(() => told.length).toBe(1)
-  await using second = two.elect('b', untilOver)
-  await expect.poll(() => second.isLeading).toBe(true)
-  expect(told).toEqual([new Error('no paper')])
-})
-
-test('isLeading is false once the signal has fired, even while the function still runs', async () => {
-  const [one] = clients(1) as [Dure]
-  let afterwards: boolean | undefined
-  const candidate = one.elect('a', async (lead) => {
-    await untilOver(lead)
-    afterwards = candidate.isLeading
-  })
-  await expect.poll(() => candidate.isLeading).toBe(true)
-  await one.close()
-  await expect.poll(() => afterwards).toBe(false)
-})
-
-test('a candidate leads again after abandoning a lease that the store still held', async () => {
-  const { clock, timer } = nodeTime
-  const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
-  const lease = await store.lease({ ttlMs: 10_000 })
-  const givenUp = new AbortController()
-  vi.spyOn(lease, 'signal', 'get').mockReturnValue(givenUp.signal)
-  vi.spyOn(store, 'lease').mockResolvedValueOnce(lease)
-  const watch = vi.spyOn(store, 'watch')
-  let terms = 0
-  await using _candidate = new Dure(store).elect('billing', () => terms++)
-  await expect.poll(() => terms).toBe(1)
-  givenUp.abort()
-  await expect.poll(() => watch).toHaveBeenCalled()
-  vi.restoreAllMocks()
-  await lease.release()
-  await expect.poll(() => terms).toBe(2)
-})
+test('a candidate leads again after abandoning a lease that the store still held', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const { dure, store } = start()
+    const lease = await store.lease({ ttlMs: 10_000 })
+    const givenUp = new AbortController()
+    vi.spyOn(lease, 'signal', 'get').mockReturnValue(givenUp.signal)
+    vi.spyOn(store, 'lease').mockResolvedValueOnce(lease)
+    const watch = vi.spyOn(store, 'watch')
+    let terms = 0
+    await using _candidate = dure.elect('billing', () => terms++)
+    await retry(() => expect(terms).toBe(1))
+    givenUp.abort()
+    await retry(() => expect(watch).toHaveBeenCalled())
+    vi.restoreAllMocks()
+    await lease.release()
+    await retry(() => expect(terms).toBe(2))
+  }))
 
 test('a candidate survives the `closed` error of another client, and an onError that rejects', () =>
   inVirtualTime(async ({ start, sleep }) => {
