@@ -1,18 +1,13 @@
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import * as z from 'zod'
-import { inVirtualTime } from '../../src/blocks/core/testing/in-virtual-time.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { embeddedGuarantees } from '../../src/cluster/node/options/embedded-guarantees.ts'
-import { DureError, open } from '../../src/entries/index.ts'
+import { open } from '../../src/entries/index.ts'
 import { testDure } from '../../src/entries/testing.ts'
-import { text, utf8 } from '../../src/foundation/bytes.ts'
-import { expectContent, first, hashOf, PART, pausedPut, rowsOf, second } from './blob-suite.ts'
+import { expectContent, first, PART, pausedPut, rowsOf, second } from './blob-suite.ts'
 
-// `queue.test.ts` runs `blobSuite` on each engine.
+// These tests need real files. The others are in `blob.test.ts`.
 
 const HOUR_MS = 3_600_000
 
@@ -21,119 +16,6 @@ function newDirectory(): string {
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   return directory
 }
-
-test('replaced, expired and abandoned chunks are collected without further calls', async () => {
-  await using dure = await testDure()
-  const blobs = dure.blobs('files')
-  await dure.advance(HOUR_MS)
-  await blobs.put('a', first)
-  await blobs.put('a', second, { ttlMs: 24 * HOUR_MS })
-  await pausedPut(blobs, 'b', first)
-  await dure.advance(23 * HOUR_MS)
-  await expectContent(blobs, 'a', second)
-  await dure.advance(2 * HOUR_MS)
-  expect((await rowsOf(dure, blobs)).length).toBe(0)
-})
-
-test('a clock that is ahead ends no TTL, grace period or upload', () =>
-  inVirtualTime(async ({ start, advanceClock }) => {
-    const blobs = start().dure.blobs('files')
-    await blobs.put('a', first)
-    const replaced = (await blobs.get('a'))!
-    await blobs.put('a', second, { ttlMs: HOUR_MS })
-    const finish = await pausedPut(blobs, 'b', first)
-    advanceClock(24 * HOUR_MS)
-    await blobs.collect()
-    await finish()
-    expect(hashOf(await replaced.bytes())).toBe(hashOf(first))
-    expect(hashOf(await (await blobs.get('a'))!.bytes())).toBe(hashOf(second))
-  }))
-
-test('a slow upload outlasts resumeMs, and reads its source only a few chunks ahead', () =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const { dure, store } = start()
-    const commit = store.commit.bind(store)
-    vi.spyOn(store, 'commit').mockImplementation((...call) => sleep(20_000).then(() => commit(...call)))
-    let stored = 0
-    function* source() {
-      for (let read = 0; read < 8 * PART; read += 4_096) {
-        expect(read - stored).toBeLessThan(PART)
-        yield new Uint8Array(4_096)
-      }
-    }
-    const blobs = dure.blobs('files', { resumeMs: 45_000 })
-    await blobs.put('a', source(), { onProgress: ({ storedBytes }) => (stored = storedBytes) })
-    expect(stored).toBe(8 * PART)
-  }))
-
-test.for([
-  ['chunk/', 'failed'],
-  ['blob/', 'unknown'],
-] as const)(
-  'if the write of %s has no response, the outcome is %s, and the source is closed',
-  async ([kind, outcome]) => {
-    await using dure = await testDure()
-    const commit = dure.store.commit.bind(dure.store)
-    vi.spyOn(dure.store, 'commit').mockImplementation(async (transaction) => {
-      if (!transaction.operations.some(({ key }) => text(key).includes(kind))) return commit(transaction)
-      throw new DureError('timeout', 'no response', { outcome: 'unknown' })
-    })
-    const source = Readable.from([first, second])
-    await expect(dure.blobs('files').put('a', source)).rejects.toMatchObject({ code: 'timeout', outcome })
-    await expect.poll(() => source.destroyed).toBe(true)
-  },
-)
-
-test('a signal ends a put whose source hangs', async () => {
-  await using dure = await testDure()
-  const stop = new AbortController()
-  const source = new ReadableStream<Uint8Array>({ start: (controller) => controller.enqueue(first) })
-  const put = dure.blobs('files').put('a', source, {
-    signal: stop.signal,
-    onProgress: ({ storedBytes }) => storedBytes === 2 * PART && stop.abort(),
-  })
-  await expect(put).rejects.toMatchObject({ code: 'aborted', outcome: 'failed' })
-  expect(await dure.blobs('files').put('a', first)).toMatchObject({ resumedBytes: 2 * PART })
-})
-
-test('arguments are checked, and copied at the call', async () => {
-  await using dure = await testDure()
-  const blobs = dure.blobs('files', { schema: z.object({ loss: z.number() }) })
-  const [bytes, metadata] = [utf8('abc'), { loss: 1 }]
-  const put = blobs.put('a', bytes, { metadata })
-  bytes.fill(metadata.loss++)
-  expect(await put).toMatchObject({ sha256: hashOf(utf8('abc')), metadata: { loss: 1 } })
-  for (const call of [
-    () => blobs.put('', bytes),
-    () => blobs.put('a', 'model.pt' as never),
-    () => blobs.put('a', Readable.from(['text'])),
-    () => blobs.put('a', bytes, { metadata: { loss: 'low' } as never }),
-    () => blobs.prune({} as never),
-    () => blobs.prune(undefined as never),
-    async () => (await blobs.get('a'))!.stream({ start: 2, end: 1 }),
-    async () => dure.blobs('files', { acknowledge: 1 }),
-  ])
-    await expect(call()).rejects.toMatchObject({ code: 'invalid' })
-})
-
-test('blobs keep their content and order when their rows are copied to another keyspace', async () => {
-  await using dure = await testDure()
-  const [blobs, copied] = [dure.blobs('files'), dure.blobs('copied')]
-  for (const key of ['9', '10']) await blobs.put(key, utf8(key))
-  for (const { key, value } of await rowsOf(dure, blobs))
-    await dure.store.put(utf8(text(key).replace('files', 'copied')), value)
-  expect(await copied.prune({ keepLast: 1 })).toEqual(['9'])
-  await expectContent(copied, '10', utf8('10'))
-})
-
-test('a whole read checks the SHA-256', async () => {
-  await using dure = await testDure()
-  const blobs = dure.blobs('files')
-  await blobs.put('a', first)
-  const { key, value } = (await rowsOf(dure, blobs, 'blob/'))[0]!
-  await dure.store.put(key, utf8(text(value).replace(hashOf(first), hashOf(second))))
-  await expect((await blobs.get('a'))!.bytes()).rejects.toThrow('does not match its SHA-256')
-})
 
 test.for([{}, { copies: 1 }])(
   'a backup during a replacement has the earlier blob and the resumable upload, with %o',
@@ -210,27 +92,4 @@ test('the virtual clock waits for a handler that starts the collector and then r
   const startMs = Date.now()
   await dure.advance(HOUR_MS)
   expect(await dure.blobs('files').get('a')).toMatchObject({ createdAtMs: startMs })
-})
-
-test("a cluster's node uploads like a remote client, and does not rely on its wall clock", () =>
-  inVirtualTime(async ({ start, advanceClock }) => {
-    const { dure, store } = start()
-    Reflect.set(store, 'guarantees', embeddedGuarantees)
-    const blobs = dure.blobs('files')
-    await blobs.put('a', first, { ttlMs: HOUR_MS })
-    advanceClock(24 * HOUR_MS)
-    await blobs.collect()
-    expect(dure.store.guarantees.engine).toBe('embedded')
-    expect((await rowsOf(dure, blobs, 'chunk/')).length).toBe(17)
-  }))
-
-test('a source that has been read is rejected, and the blob remains', async () => {
-  await using dure = await testDure()
-  const blobs = dure.blobs('files')
-  for (const source of [Readable.from([first]), Readable.toWeb(Readable.from([first])), [first].values()]) {
-    await blobs.put('a', source)
-    await expect(blobs.put('a', source)).rejects.toThrow('already been read')
-    await expectContent(blobs, 'a', first)
-  }
-  expect((await blobs.put('empty', Readable.from([]))).sizeBytes).toBe(0)
 })
