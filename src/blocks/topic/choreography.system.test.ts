@@ -1,66 +1,62 @@
 import { expect, test } from 'vitest'
-import { Dure } from '../../app/dure.ts'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 interface Told {
   readonly trip: string
   readonly what: string
 }
 
-test('events with one key are correlated across topics, with their state in each consumer group', async () => {
-  const { clock, timer } = nodeTime
-  await using dure = new Dure(
-    new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })),
-  )
-  const topic = (name: string) => dure.topic<Told>(name, { key: ({ trip }) => trip })
-  const [trips, rooms, payments] = [topic('trips'), topic('rooms'), topic('payments')]
-  const story = dure.choreography([trips, rooms, payments])
-  expect(await story.get('alice')).toBeUndefined()
+test('events with one key are correlated across topics, with their state in each consumer group', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    await using dure = start().dure
+    const topic = (name: string) => dure.topic<Told>(name, { key: ({ trip }) => trip })
+    const [trips, rooms, payments] = [topic('trips'), topic('rooms'), topic('payments')]
+    const story = dure.choreography([trips, rooms, payments])
+    expect(await story.get('alice')).toBeUndefined()
 
-  await trips.publish({ trip: 'alice', what: 'asked' })
-  await using _hotel = await trips.subscribe('hotel', ({ data }) =>
-    rooms.publish({ ...data, what: 'booked' }),
-  )
-  await using _bank = await rooms.subscribe(
-    'bank',
-    ({ data }) => {
-      if (data.trip === 'bob') throw new Error('no money')
-      return payments.publish({ ...data, what: 'paid' })
-    },
-    { attempts: 1, outageMs: 0 },
-  )
-  await trips.publish({ trip: 'bob', what: 'asked' })
+    await trips.publish({ trip: 'alice', what: 'asked' })
+    await using _hotel = await trips.subscribe('hotel', ({ data }) =>
+      rooms.publish({ ...data, what: 'booked' }),
+    )
+    await using _bank = await rooms.subscribe(
+      'bank',
+      ({ data }) => {
+        if (data.trip === 'bob') throw new Error('no money')
+        return payments.publish({ ...data, what: 'paid' })
+      },
+      { attempts: 1, outageMs: 0 },
+    )
+    await trips.publish({ trip: 'bob', what: 'asked' })
 
-  await expect.poll(async () => (await story.get('alice'))?.state).toBe('done')
-  const alice = await story.get('alice')
-  expect(alice!.events.map(({ topic, data }) => [topic, (data as Told).what])).toEqual([
-    ['trips', 'asked'],
-    ['rooms', 'booked'],
-    ['payments', 'paid'],
-  ])
-  expect(alice!.events.map(({ groups }) => groups)).toEqual([
-    [{ group: 'hotel', state: 'done' }],
-    [{ group: 'bank', state: 'done' }],
-    [],
-  ])
-  await expect.poll(async () => (await story.get('bob'))?.state).toBe('stuck')
-  const bob = await story.get('bob')
-  expect(bob!.events.at(-1)!.groups).toEqual([{ group: 'bank', state: 'dead-letter', error: 'no money' }])
-  expect((await story.list()).map(({ id, state }) => [id, state])).toEqual(
-    expect.arrayContaining([
-      ['alice', 'done'],
-      ['bob', 'stuck'],
-    ]),
-  )
+    await retry(async () => expect((await story.get('alice'))?.state).toBe('done'))
+    const alice = await story.get('alice')
+    expect(alice!.events.map(({ topic, data }) => [topic, (data as Told).what])).toEqual([
+      ['trips', 'asked'],
+      ['rooms', 'booked'],
+      ['payments', 'paid'],
+    ])
+    expect(alice!.events.map(({ groups }) => groups)).toEqual([
+      [{ group: 'hotel', state: 'done' }],
+      [{ group: 'bank', state: 'done' }],
+      [],
+    ])
+    await retry(async () => expect((await story.get('bob'))?.state).toBe('stuck'))
+    const bob = await story.get('bob')
+    expect(bob!.events.at(-1)!.groups).toEqual([{ group: 'bank', state: 'dead-letter', error: 'no money' }])
+    expect((await story.list()).map(({ id, state }) => [id, state])).toEqual(
+      expect.arrayContaining([
+        ['alice', 'done'],
+        ['bob', 'stuck'],
+      ]),
+    )
 
-  // Replay the dead letter. That only queues the event, so Bob's saga must not count as done.
-  for await (const letter of rooms.deadLetters('bank')) await letter.replay()
-  expect(['running', 'stuck']).toContain((await story.get('bob'))!.state)
-})
+    // Replay the dead letter. That only queues the event, so Bob's saga must not count as done.
+    for await (const letter of rooms.deadLetters('bank')) await letter.replay()
+    expect(['running', 'stuck']).toContain((await story.get('bob'))!.state)
+  }))
 
-test('a choreography without topics is rejected', () => {
-  const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => 0, timer: nodeTime.timer })))
-  expect(() => dure.choreography([])).toThrow('the topics are')
-})
+test('a choreography without topics is rejected', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    expect(() => dure.choreography([])).toThrow('the topics are')
+  }))
