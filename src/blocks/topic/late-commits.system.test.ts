@@ -5,8 +5,8 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { CommitResult, Operation, Transaction } from '../../ports/key-value/key-value-store.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
 import { ClaimSession } from '../core/claim/claim-session.ts'
+import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { Transactions } from '../transaction/transact.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { Topic } from './topic.ts'
@@ -20,8 +20,8 @@ class SlowNetwork extends ReferenceStore {
   readonly #passed = withResolvers<void>()
   #late: Transaction | undefined
 
-  constructor(kind: string) {
-    super(new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer }))
+  constructor(kind: string, { clock, timer }: Processes['runtime']) {
+    super(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
     this.#kind = kind
   }
 
@@ -54,16 +54,18 @@ class SlowNetwork extends ReferenceStore {
 test.each([
   ['position', 'does not move the position backward'],
   ['done', 'does not confirm the event twice'],
-])('a commit with a row "%s" that arrives late %s', async (kind) => {
-  const context = { store: new SlowNetwork(kind), runtime: nodeTime }
-  const log = new StoredEventLog(context.store)
-  const transactions = new Transactions(context)
-  const topic = new Topic<string>({ ...context, log, session: new ClaimSession(context) }, 'orders', {
-    key: () => 'a',
-  })
-  await using _subscription = await topic.subscribe('mails', (event) =>
-    transactions.run((tx) => tx.confirm(event)),
-  )
-  await topic.publish('one')
-  expect(await context.store.arrive()).toMatchObject({ committed: false })
-})
+])('a commit with a row "%s" that arrives late %s', (kind) =>
+  inVirtualTime(async ({ runtime }) => {
+    const context = { store: new SlowNetwork(kind, runtime), runtime }
+    const log = new StoredEventLog(context.store)
+    const transactions = new Transactions(context)
+    const topic = new Topic<string>({ ...context, log, session: new ClaimSession(context) }, 'orders', {
+      key: () => 'a',
+    })
+    await using _subscription = await topic.subscribe('mails', (event) =>
+      transactions.run((tx) => tx.confirm(event)),
+    )
+    await topic.publish('one')
+    expect(await context.store.arrive()).toMatchObject({ committed: false })
+  }),
+)
