@@ -1,21 +1,17 @@
 import { Hono } from 'hono'
 import { expect, test } from 'vitest'
-import { Dure } from '../../../app/dure.ts'
+import type { Dure } from '../../../app/dure.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { idempotent } from '../../../integrations/hono.ts'
-import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
-import { nodeTime } from '../../../runtime/node/node-time.ts'
+import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { currentCall } from '../call-context.ts'
 
-const { clock, timer } = nodeTime
 const lost = (): DureError => new DureError('timeout', 'no answer', { outcome: 'unknown', retryable: true })
 
 /** Creates a service that responds to successive requests with the given HTTP statuses. */
-function serving(...statuses: readonly number[]) {
-  const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
-  const dure = new Dure(store)
+function serving(start: Processes['start'], ...statuses: readonly number[]) {
+  const { dure, store } = start()
   const app = new Hono()
   let runs = 0
   app.use(idempotent(dure))
@@ -25,74 +21,75 @@ function serving(...statuses: readonly number[]) {
   return { store, dure, send }
 }
 
-test('a 503 is sent even if its claim cannot be released yet, and a retry runs the handler again', async () => {
-  const { store, dure, send } = serving(503, 201)
-  const remove = store.delete.bind(store)
-  store.delete = async () => {
-    store.delete = remove
-    throw lost()
-  }
-  expect(await send()).toBe(503)
-  await expect.poll(send).toBe(201)
-  await dure.close()
-})
-
-test('a request can be retried after the store failed while its key was being claimed', async () => {
-  const { store, dure, send } = serving(201)
-  const [commit, get] = [store.commit.bind(store), store.get.bind(store)]
-  store.commit = async (transaction) => {
-    await commit(transaction)
-    store.commit = commit
-    store.get = async () => {
-      store.get = get
+test('a 503 is sent even if its claim cannot be released yet, and a retry runs the handler again', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const { store, dure, send } = serving(start, 503, 201)
+    const remove = store.delete.bind(store)
+    store.delete = async () => {
+      store.delete = remove
       throw lost()
     }
-    throw lost()
-  }
-  expect(await send()).toBe(503)
-  await expect.poll(send).toBe(201)
-  await dure.close()
-})
+    expect(await send()).toBe(503)
+    await retry(async () => expect(await send()).toBe(201))
+    await dure.close()
+  }))
 
-test('rerunAfterCrash responds after a crash, and an effect that is stored with the key happens once', async () => {
-  const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
-  const deposit = (dure: Dure, rerunAfterCrash: boolean, afterEffect = async () => {}) =>
-    new Hono()
-      .use(idempotent(dure, { rerunAfterCrash }))
-      .post('/', async (c) => {
-        const balances = dure.keyspace<number>('balances')
-        const balance = await dure.transact(
-          async (tx) => {
-            const { value = 0 } = await tx.get(balances, 'alice')
-            tx.put(balances, 'alice', value + 10)
-            return value + 10
-          },
-          { idempotencyKey: currentCall()!.idempotencyKey! },
-        )
-        await afterEffect()
-        return c.json(balance)
-      })
-      .request('/', { method: 'POST', headers: { 'idempotency-key': 'k' } })
-  const dying = new Dure(new ReferenceStore(model))
-  await using next = new Dure(new ReferenceStore(model))
-  const hadEffect = withResolvers<void>()
-  void deposit(dying, true, () => new Promise(() => hadEffect.resolve()))
-  await hadEffect.promise
-  expect((await deposit(next, true)).status).toBe(409)
-  await dying.close()
-  expect((await deposit(next, false)).status).toBe(409)
-  expect(await (await deposit(next, true)).json()).toBe(10)
-  expect((await next.keyspace('balances').get('alice')).value).toBe(10)
-})
+test('a request can be retried after the store failed while its key was being claimed', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const { store, dure, send } = serving(start, 201)
+    const [commit, get] = [store.commit.bind(store), store.get.bind(store)]
+    store.commit = async (transaction) => {
+      await commit(transaction)
+      store.commit = commit
+      store.get = async () => {
+        store.get = get
+        throw lost()
+      }
+      throw lost()
+    }
+    expect(await send()).toBe(503)
+    await retry(async () => expect(await send()).toBe(201))
+    await dure.close()
+  }))
+
+test('rerunAfterCrash responds after a crash, and an effect that is stored with the key happens once', () =>
+  inVirtualTime(async ({ start }) => {
+    const deposit = (dure: Dure, rerunAfterCrash: boolean, afterEffect = async () => {}) =>
+      new Hono()
+        .use(idempotent(dure, { rerunAfterCrash }))
+        .post('/', async (c) => {
+          const balances = dure.keyspace<number>('balances')
+          const balance = await dure.transact(
+            async (tx) => {
+              const { value = 0 } = await tx.get(balances, 'alice')
+              tx.put(balances, 'alice', value + 10)
+              return value + 10
+            },
+            { idempotencyKey: currentCall()!.idempotencyKey! },
+          )
+          await afterEffect()
+          return c.json(balance)
+        })
+        .request('/', { method: 'POST', headers: { 'idempotency-key': 'k' } })
+    const dying = start().dure
+    await using next = start().dure
+    const hadEffect = withResolvers<void>()
+    void deposit(dying, true, () => new Promise(() => hadEffect.resolve()))
+    await hadEffect.promise
+    expect((await deposit(next, true)).status).toBe(409)
+    await dying.close()
+    expect((await deposit(next, false)).status).toBe(409)
+    expect(await (await deposit(next, true)).json()).toBe(10)
+    expect((await next.keyspace('balances').get('alice')).value).toBe(10)
+  }))
 
 test.for([
   ['POST', 307],
   ['POST', 308],
   ['PATCH', 301],
-] as const)(
-  'a %s keeps its key across %i redirects, and each handler runs once',
-  async ([method, status]) => {
-    await using dure = serving().dure
+] as const)('a %s keeps its key across %i redirects, and each handler runs once', ([method, status]) =>
+  inVirtualTime(async ({ start }) => {
+    await using dure = start().dure
     const keys: unknown[] = []
     const app = new Hono().use(idempotent(dure)).all('/:hop', (c) => {
       keys.push(currentCall()!.idempotencyKey)
@@ -105,5 +102,5 @@ test.for([
     for (const hop of [2, 3, 1, 2, 3]) expect(await send(hop)).toBe(hop < 3 ? status : 200)
     expect(await send(4)).toBe(422)
     expect([keys.length, new Set(keys).size]).toEqual([3, 3])
-  },
+  }),
 )
