@@ -36,7 +36,7 @@ test('each event is applied once, even if the leader dies', () =>
       }
     }
     await publish(120)
-    const processes = Array.from({ length: 4 }, start)
+    const processes = Array.from({ length: 4 }, () => start())
     for (const { dure } of processes) await sold(dure).run()
     for (const { kill } of processes.slice(0, 3)) {
       await publish(20)
