@@ -204,7 +204,7 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await click('link', 'Overview')
     await click('link', /orders \/ billing 1 dead letter/)
     await page.locator('summary', { hasText: MARKUP }).click()
-    await page.getByText('console.test.ts').waitFor()
+    await page.getByText('console.system.test.ts').waitFor()
     await click('button', 'Retry o-1')
     await confirm('Retry')
     await expect.poll(() => seen).toEqual(['first', 'first'])

@@ -59,7 +59,7 @@ describe.runIf(requireMariadb())(
       await bank.query("insert into payments values ('b')")
       await expect(pay(both, 'b')).rejects.toHaveProperty(
         'stack',
-        expect.stringMatching(/Duplicate entry.*mariadb-two-phase\.test/s),
+        expect.stringMatching(/Duplicate entry.*mariadb-two-phase\.system\.test/s),
       )
       expect(await found('b')).toEqual([0, 1])
       // A statement that causes an implicit commit.

@@ -42,7 +42,7 @@ test('sagas are listed, and shown step by step', async () => {
   const shown = await run('saga', 'show', 'trip/o-1')
   expect(shown.stdout).toMatch(/^trip\/o-1 is undone \(the step pay failed: no\\nmoney\)\n/)
   expect(shown.stdout).toMatch(/\nroom +↩ undone .*\npay +✗ failed .* failed 1×: no\\nmoney\n\n/)
-  expect(shown.stdout).toMatch(/\nCaused by: Error: no\nmoney\n +at .*saga-commands.test.ts/)
+  expect(shown.stdout).toMatch(/\nCaused by: Error: no\nmoney\n +at .*saga-commands.system.test.ts/)
   expect((await run('saga', 'show', 'trip/o-3')).code).toBe(1)
   expect((await run('saga', 'show', 'trip')).stderr).toContain('trip/o-17')
 })
