@@ -330,7 +330,10 @@ export class Dure implements AsyncDisposable {
     return new Projection<Data, Row>(context, this.#components.transactions, name, options)
   }
 
-  /** Returns a job queue, for work that runs later or in other processes. The call writes nothing. Names are as for `keyspace`. */
+  /**
+   * Returns a job queue, for work that runs later or in other processes. The call writes nothing. A name has 1 to 63 characters from a-z, A-Z,
+   * 0-9, '-', '_', '.' and ':', and starts with a letter.
+   */
   queue<Data = unknown, Result = void>(name: string, options?: QueueOptions<Data>): Queue<Data, Result> {
     return new Queue<Data, Result>(this.#context, this.#components.session, name, options)
   }
@@ -384,7 +387,7 @@ export class Dure implements AsyncDisposable {
 
   /**
    * Defines a saga: a durable workflow that resumes in another process after a crash, and compensates its steps when it fails. The call starts
-   * nothing. Names are as for `keyspace`.
+   * nothing. Names are as for `queue`.
    *
    * ```ts
    * const trip = dure.saga('trip', async (steps, order: Order) => {

@@ -2,6 +2,7 @@ import type { DeadLetter } from '../blocks/queue/dead-letter/dead-letters.ts'
 import type { DeadEvent } from '../blocks/topic/group/storage/dead-letters.ts'
 import { topicNames } from '../blocks/topic/inspect.ts'
 import { outboxTopicNames } from '../blocks/topic/outbox-dead-letters.ts'
+import { isResourceName } from '../foundation/resource-name.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { Dure } from './dure.ts'
 
@@ -48,6 +49,8 @@ export async function* findDeadEvents(
       for await (const letter of dure.topic(topic).outboxDeadLetters()) yield fromEvent(topic, letter)
     return
   }
+  // A queue can have a name that no consumer group can have.
+  if (!isResourceName(group)) return
   for (const topic of await topicNames(store, options)) {
     for await (const letter of dure.topic(topic).deadLetters(group)) yield fromEvent(topic, letter)
   }

@@ -34,3 +34,11 @@ export function checkResourceName(kind: string, name: string, charactersMax = NA
   const advice = isWide ? WIDE_NAME_ADVICE : `use up to ${charactersMax} of a-z, 0-9 and "-", a letter first`
   throw new DureError('invalid', `the ${kind} is called ${described(name)}: ${advice}`)
 }
+
+/**
+ * Percent-encodes a saga's name for a string in which `:` separates it from other parts, such as the name of its
+ * internal queue. Otherwise `mail` with a suffix could equal `mail:welcome` with another. Names without `:` are unchanged.
+ */
+export const escapeColons = (name: string): string => name.replace(/[%:]/g, encodeURIComponent)
+
+export const unescapeColons = (escaped: string): string => escaped.replace(/%25|%3A/g, decodeURIComponent)

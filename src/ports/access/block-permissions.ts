@@ -1,4 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { escapeColons } from '../../foundation/resource-name.ts'
 import { blobKeyspace } from '../key-value/blob-keys.ts'
 import { type Access, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
@@ -45,7 +46,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
     ...(name === '*' ? [rowsOf('+election', RELAY_ELECTION, access)] : []),
   ],
   // Each version of a saga has an internal queue, such as `+trip:1`.
-  '+saga': (name, access) => [rowsOf('+queue', `+${withSuffixes(name, ':')}`, access)],
+  '+saga': (name, access) => [rowsOf('+queue', `+${withSuffixes(escapeColons(name), ':')}`, access)],
   '+schedule': (name, access) => [rowsOf('+election', `schedule/${name}`, access)],
   // An event store also needs access to the topic of the same name, to which it publishes its events.
   '+stream': (name, access) =>

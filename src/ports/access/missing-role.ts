@@ -1,4 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
+import { unescapeColons } from '../../foundation/resource-name.ts'
 import { blobStoreOf } from '../key-value/blob-keys.ts'
 import { RELAY_ELECTION } from './block-permissions.ts'
 import type { Access } from './permission.ts'
@@ -31,7 +32,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
     case '+group':
       return `consumer:${name}`
     case '+queue':
-      if (name.startsWith('+')) return block('+saga', name.slice(1).split(':')[0] || '*')
+      if (name.startsWith('+')) return block('+saga', unescapeColons(name.slice(1).split(':')[0]!) || '*')
       return isWrite ? `worker:${name}` : block(space)
     case '+priority':
       return missingRole(key.subarray(space.length + 1), access)

@@ -79,6 +79,8 @@ describe('a role', () => {
 
   test.each([
     ['+queue\0+trip:1\0job', 'writer:+saga/trip'],
+    ['+queue\0+mail%3Awelcome:1\0job', 'writer:+saga/mail:welcome'],
+    ['+queue\0Mail:a.b\0job', 'worker:Mail:a.b'],
     ['+saga\0dure-reserve\0run', 'reserver'],
     ['dure-holds\0a', 'participant'],
     ['+index\0accounts\0defs', 'writer:accounts/*'],

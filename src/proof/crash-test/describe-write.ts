@@ -1,4 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
+import { unescapeColons } from '../../foundation/resource-name.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
 import type { Write } from '../test-dure/process-store.ts'
 
@@ -51,7 +52,8 @@ export function describeSql(statements: readonly string[], staged: Write): Descr
  * Returns the name that the application knows a queue or saga by. For a saga's internal queue, `+trip:1`, that is
  * `trip`.
  */
-const blockName = (name: string): string => name.replace(/^\+|:\w+$/g, '')
+const blockName = (name: string): string =>
+  name.startsWith('+') ? unescapeColons(name.slice(1).split(':')[0]!) : name
 
 const same = (phrase: string): Described => ({ text: phrase, shape: phrase })
 

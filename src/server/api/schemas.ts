@@ -1,8 +1,8 @@
 import * as z from 'zod'
-import { NAME_PATTERN } from '../../foundation/resource-name.ts'
+import { NAME_PATTERN, WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 
-/** The schema for the name of a queue, topic or other building block. */
+/** The schema for the name of a topic, keyspace or other building block. */
 export const resourceName = (description: string): z.ZodString =>
   z
     .string()
@@ -12,7 +12,14 @@ export const resourceName = (description: string): z.ZodString =>
     )
     .meta({ description })
 
-export const queueParams = z.strictObject({ queue: resourceName('The name of the queue.') })
+/** The schema for the name of a queue or saga. */
+export const wideName = (description: string): z.ZodString =>
+  z
+    .string()
+    .regex(new RegExp(`^${WIDE_NAME_PATTERN}$`), WIDE_NAME_ADVICE)
+    .meta({ description })
+
+export const queueParams = z.strictObject({ queue: wideName('The name of the queue.') })
 export const topicParams = z.strictObject({ topic: resourceName('The name of the topic.') })
 
 /** The schema for an id or an idempotency key. */
@@ -89,7 +96,7 @@ export const pageQuery = z.strictObject({
 })
 
 /** The schema for the pagination cursor of a list that is sorted by name, such as the list of queues. */
-export const nameCursor = resourceName('The `next` value of the previous page.').optional()
+export const nameCursor = wideName('The `next` value of the previous page.').optional()
 
 export const pageOf = <Item extends z.ZodType>(item: Item) =>
   z.object({

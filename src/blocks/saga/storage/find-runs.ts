@@ -28,7 +28,7 @@ import {
   STATE_LISTS,
   sentinelKey,
 } from './run-index.ts'
-import { NEVER, queueOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { NEVER, queueOf, queuePrefixOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 const SCAN_ROWS = 500
 const RUNS_PER_READ = 100
@@ -179,7 +179,7 @@ async function canUseIndex(
     )
   const due = { id: '', priority: 0, dueAt: runtime.clock.wallMs() + 1 }
   const hasOpenRuns = lists.includes('running') || lists.includes('undoing')
-  for await (const version of hasOpenRuns ? listNames(store, `+queue\0+${saga}:`, call) : []) {
+  for await (const version of hasOpenRuns ? listNames(store, `+queue\0${queuePrefixOf(saga)}`, call) : []) {
     if (!/^\d+$/.test(version)) break
     const queue = queueOf(saga, Number(version))
     const ids = await lastIn({ ...partRange(queue, 'job'), to: jobKey(queue, due) })

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { escapeColons, unescapeColons } from '../../../foundation/resource-name.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { KeyRange, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -311,7 +312,9 @@ const withGeneration = (name: string, generation = 0, round = 0): string =>
 
 /** The idempotency key of a step: the same on every attempt and in the compensation. */
 export const stepKey = (saga: string, id: string, step: string, progress: Progress): string =>
-  fitKey(`${withGeneration(saga, progress.run.generation, roundOf(progress, step))}/${id}/${step}`)
+  fitKey(
+    `${withGeneration(escapeColons(saga), progress.run.generation, roundOf(progress, step))}/${id}/${step}`,
+  )
 
 /** The id of the child saga that a step starts. */
 export function childId({ id, step, generation, round }: Parent): string {
@@ -340,16 +343,16 @@ export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 /** The suffix in the name of the queue that holds stuck sagas. No worker claims them. */
 const STUCK = 'stuck'
 
-/**
- * Returns the name of a saga's internal job queue. The `+` prevents a collision with application queues. Each version
- * has its own queue, so that a worker claims only sagas of its version.
- */
-export const queueOf = (saga: string, version: number): string => `+${saga}:${version}`
+/** The start of the names of a saga's internal job queues. The `+` prevents a collision with application queues. */
+export const queuePrefixOf = (saga: string): string => `+${escapeColons(saga)}:`
+
+/** Each version has its own queue, so that a worker claims only sagas of its version. */
+export const queueOf = (saga: string, version: number): string => `${queuePrefixOf(saga)}${version}`
 
 /** Ended sagas of all versions wait in this queue until they are removed. */
-export const endedQueueOf = (saga: string): string => `+${saga}:ended`
+export const endedQueueOf = (saga: string): string => `${queuePrefixOf(saga)}ended`
 
-export const stuckQueueOf = (saga: string): string => `+${saga}:${STUCK}`
+export const stuckQueueOf = (saga: string): string => `${queuePrefixOf(saga)}${STUCK}`
 
 /** The markers of used ids and the tombstones wait in this queue for their next check. */
 export const usedIdQueueOf = (saga: string): string => `${endedQueueOf(saga)}:ids`
@@ -359,7 +362,8 @@ export function parseQueueName(
   queue: string,
 ): { readonly saga: string; readonly isStuck: boolean } | undefined {
   const [saga, what] = queue.slice(1).split(':')
-  return what === undefined || what === 'ended' ? undefined : { saga: saga!, isStuck: what === STUCK }
+  if (what === undefined || what === 'ended') return undefined
+  return { saga: unescapeColons(saga!), isStuck: what === STUCK }
 }
 
 type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version' | 'group' | 'order'>

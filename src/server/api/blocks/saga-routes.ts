@@ -21,8 +21,8 @@ import {
   pageOf,
   pageQuery,
   queryChoice,
-  resourceName,
   waitQuery,
+  wideName,
 } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
 import { contextOf, errorBodyOf, previewOf, snakeCased } from './conversions.ts'
@@ -37,7 +37,7 @@ const QUEUES_PER_SAGA_MAX = 20
 const RECENT_MS = 24 * 3_600_000
 const COUNTED_FAILURES_MAX = 100
 
-export const sagaParams = z.strictObject({ saga: resourceName('The name of the saga.') })
+export const sagaParams = z.strictObject({ saga: wideName('The name of the saga.') })
 const runId = identifier(
   'The id of the run. Starting it again with the same id does not create a second one.',
 )

@@ -3,7 +3,7 @@ import type { Dure } from '../../../app/dure.ts'
 import { queueNames } from '../../../blocks/queue/inspect.ts'
 import { inspectSchedule, scheduleNames } from '../../../blocks/schedule/inspect.ts'
 import type { StoredSchedule } from '../../../blocks/schedule/stored/stored-schedules.ts'
-import { NAME_PATTERN } from '../../../foundation/resource-name.ts'
+import { WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { NotFound } from '../definition.ts'
 import { changed, durationMs, errorDetails, identifier, pageOf, pageQuery, queueParams } from '../schemas.ts'
@@ -186,7 +186,7 @@ export const scheduleRoutes: readonly Route[] = [
     query: pageQuery.extend({
       cursor: pageQuery.shape.cursor
         .unwrap()
-        .regex(new RegExp(`^${NAME_PATTERN}/`), 'use the next value of the previous page')
+        .regex(new RegExp(`^${WIDE_NAME_PATTERN}/`), 'use the next value of the previous page')
         .optional(),
     }),
     response: schedulePage,

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import * as z from 'zod'
+import { WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { ResponseCache } from '../../transport/response-cache.ts'
 import { routeWith } from '../definition.ts'
@@ -24,7 +25,7 @@ const kinds = Object.keys(lists) as ContentsKind[]
 export const listOwner = z
   .string()
   .regex(
-    /^[a-z][a-z0-9-]{0,62}(\/.{1,200})?$/s,
+    new RegExp(`^${WIDE_NAME_PATTERN}(/.{1,200})?$`, 's'),
     'use the name of a queue or consumer group, or the name and id of a saga',
   )
   .optional()
