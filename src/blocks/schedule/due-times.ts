@@ -134,9 +134,22 @@ function cronTimes(cron: string, timeZone: string): DueTimes {
   return { text: `${cron} ${timeZone}`, after: (ms) => times.nextRun(new Date(ms))?.getTime() }
 }
 
+/** The highest value of each field: second, minute, hour, day of month, month, day of week and year. */
+const FIELD_ENDS = [59, 59, 23, 31, 12, 7, 9999]
+
+/**
+ * Rewrites a step that has only a start, such as `5/10`, as the range that it means: `5-59/10`. Croner's own option for
+ * this (`sloppyRanges`) silently ignores a start that is out of range.
+ */
+function withRangeEnds(cron: string): string {
+  const fields = cron.trim().split(/\s+/)
+  const ends = fields.length === 5 ? FIELD_ENDS.slice(1) : FIELD_ENDS
+  return fields.map((field, at) => field.replace(/(?<=^|,)(\w+)\//g, `$1-${ends[at]}/`)).join(' ')
+}
+
 function parse(cron: string, timezone: string): Cron {
   try {
-    const times = new Cron(cron, { timezone })
+    const times = new Cron(withRangeEnds(cron), { timezone })
     // The cron library (Croner) validates the time zone only when it computes a run time, so compute one now.
     times.nextRun(new Date(0))
     return times

@@ -14,6 +14,28 @@ test('cron times follow daylight saving time', () =>
     expect(dueTimesOf({ runtime }, { everyMs: 60_000 }).after(60_000)).toBe(120_000)
   }))
 
+test.for([
+  ['0/15 * * * *', '01-01T00:15:00 01-01T00:30:00 01-01T00:45:00 01-01T01:00:00'],
+  ['5/20,7 * * * *', '01-01T00:05:00 01-01T00:07:00 01-01T00:25:00 01-01T00:45:00'],
+  ['29/15 * * * * ?', '01-01T00:00:29 01-01T00:00:44 01-01T00:00:59 01-01T00:01:29'],
+  ['0 3/10 * * *', '01-01T03:00:00 01-01T13:00:00 01-01T23:00:00 01-02T03:00:00'],
+  ['0 0 11/10 * *', '01-11T00:00:00 01-21T00:00:00 01-31T00:00:00 02-11T00:00:00'],
+  ['0 0 1 FEB/5 *', '02-01T00:00:00 07-01T00:00:00 12-01T00:00:00 02-01T00:00:00'],
+  ['0 0 * * 3/2', '01-03T00:00:00 01-05T00:00:00 01-07T00:00:00 01-10T00:00:00'],
+  ['10-30/10 * * * *', '01-01T00:10:00 01-01T00:20:00 01-01T00:30:00 01-01T01:10:00'],
+] as const)('the step in %s begins at its start value', ([cron, expected]) =>
+  inVirtualTime(async ({ runtime }) => {
+    const { after, text } = dueTimesOf({ runtime }, { cron })
+    // A Monday.
+    let ms = Date.parse('2024-01-01T00:00:00Z')
+    const times = Array.from({ length: 4 }, () => {
+      ms = after(ms)!
+      return new Date(ms).toISOString().slice(5, 19)
+    })
+    expect([text, times.join(' ')]).toEqual([`${cron} UTC`, expected])
+  }),
+)
+
 test('each due time runs once across all processes, and its outcome is recorded', () =>
   inVirtualTime(async ({ start, retry }) => {
     const all = Array.from({ length: 3 }, () => start().dure)
@@ -112,6 +134,8 @@ test('an invalid cron expression, time zone or interval is rejected', () =>
     const { dure } = start()
     expect(() => dure.schedule('a', { cron: 'at noon' }, () => {})).toThrow('cron is "at noon"')
     expect(() => dure.schedule('a', { cron: '* * * * *', timeZone: 'Seoul' }, () => {})).toThrow('"Seoul"')
+    for (const cron of ['3,70/5 * * * *', '0 0 0/5 * *', '0/0 * * * *'])
+      expect(() => dure.schedule('a', { cron }, () => {})).toThrow('cannot be parsed')
     expect(() => dure.schedule('a', { everyMs: 0 }, () => {})).toThrow('everyMs is 0')
   }))
 
