@@ -22,6 +22,7 @@ import {
 import type { IndexValue } from '../blocks/keyspace/indexes/index-value.ts'
 import { Keyspace } from '../blocks/keyspace/keyspace.ts'
 import type { KeyspaceOptions } from '../blocks/keyspace/keyspace-options.ts'
+import type { KnownInput } from '../blocks/keyspace/standard-schema.ts'
 import { Limiter, type LimiterOptions } from '../blocks/limiter/limiter.ts'
 import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
@@ -138,11 +139,11 @@ export class Dure implements AsyncDisposable {
    *
    * Errors: `unsupported` when the engine cannot provide the requested consistency, or indexes.
    */
-  keyspace<Value = unknown, Indexes = Record<string, IndexValue>>(
+  keyspace<Value = unknown, Indexes = Record<string, IndexValue>, SchemaInput = never>(
     name: string,
-    options?: KeyspaceOptions<Value, Indexes>,
-  ): Keyspace<Value, Indexes> {
-    return new Keyspace<Value, Indexes>(this.store, name, options, this.#context)
+    options?: KeyspaceOptions<Value, Indexes, SchemaInput>,
+  ): Keyspace<Value, Indexes, KnownInput<SchemaInput>> {
+    return new Keyspace(this.store, name, options, this.#context)
   }
 
   /**
@@ -269,8 +270,11 @@ export class Dure implements AsyncDisposable {
   }
 
   /** Returns a cache of computed values. See `Cache`. The call writes nothing. Names are as for `keyspace`. */
-  cache<Value = unknown>(name: string, options: CacheOptions<Value>): Cache<Value> {
-    return new Cache<Value>(this.#components.cache(name), options)
+  cache<Value = unknown, SchemaInput = never>(
+    name: string,
+    options: CacheOptions<Value, SchemaInput>,
+  ): Cache<Value, KnownInput<SchemaInput>> {
+    return new Cache(this.#components.cache(name), options)
   }
 
   /** Returns a rate limiter that allows each key `count` calls per `perMs`. See `Limiter`. The call writes nothing. Names are as for `keyspace`. */
@@ -279,15 +283,21 @@ export class Dure implements AsyncDisposable {
   }
 
   /** Returns a store for large values, which are streamed. See `Blobs`. Names are as for `keyspace`, with up to 52 characters. */
-  blobs<Metadata = unknown>(name: string, options?: BlobsOptions<Metadata>): Blobs<Metadata> {
+  blobs<Metadata = unknown, SchemaInput = never>(
+    name: string,
+    options?: BlobsOptions<Metadata, SchemaInput>,
+  ): Blobs<Metadata, KnownInput<SchemaInput>> {
     const blobs = new Blobs(this.#context, name, options)
     this.#components.startBlobCollector()
     return blobs
   }
 
   /** Returns a topic: an ordered log of events for publish/subscribe. The call writes nothing. Names are as for `keyspace`. */
-  topic<Data = unknown>(name: string, options?: TopicOptions<Data>): Topic<Data> {
-    return new Topic<Data>(this.#components.topicContext(), name, options)
+  topic<Data = unknown, SchemaInput = never>(
+    name: string,
+    options?: TopicOptions<Data, SchemaInput>,
+  ): Topic<Data, KnownInput<SchemaInput>> {
+    return new Topic(this.#components.topicContext(), name, options)
   }
 
   /**
@@ -313,7 +323,10 @@ export class Dure implements AsyncDisposable {
    * Returns an event store: one stream of events per entity, from which its state is derived. See `EventStore`. The call writes nothing. Names
    * are as for `keyspace`.
    */
-  eventStore<State, Event>(name: string, options: EventStoreOptions<State, Event>): EventStore<State, Event> {
+  eventStore<State, Event, SchemaInput = never>(
+    name: string,
+    options: EventStoreOptions<State, Event, SchemaInput>,
+  ): EventStore<State, Event, KnownInput<SchemaInput>> {
     const components = this.#components
     return new EventStore(components.eventStoreContext(), name, options, components.eventStoreCounts)
   }
@@ -399,12 +412,12 @@ export class Dure implements AsyncDisposable {
    *
    * Guarantees: see `Saga`.
    */
-  saga<Input = unknown, Result = unknown>(
+  saga<Input = unknown, Result = unknown, SchemaInput = never>(
     name: string,
     run: (steps: Steps, input: Input) => Result | Promise<Result>,
-    options?: SagaOptions<Input>,
-  ): Saga<Input, Result> {
-    return new Saga<Input, Result>(this.#context, this.#components.session, name, run, options)
+    options?: SagaOptions<Input, SchemaInput>,
+  ): Saga<Input, Result, KnownInput<SchemaInput>> {
+    return new Saga(this.#context, this.#components.session, name, run, options)
   }
 
   /**

@@ -1,9 +1,9 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption } from '../keyspace/standard-schema.ts'
 
-export interface BlobsOptions<Metadata = unknown> {
+export interface BlobsOptions<Metadata = unknown, SchemaInput = never> {
   /** Validates the metadata of each blob. */
-  readonly schema?: StandardSchema<Metadata> | undefined
+  readonly schema?: SchemaOption<Metadata, SchemaInput> | undefined
   /**
    * How many replicas have each write on disk before it is acknowledged: at least 2, or `all`. With this option or
    * `copies`, the first `put` creates a primary-replica keyspace for the blobs, which needs Dure's own engine.

@@ -71,7 +71,7 @@ function transferOf(store: KeyValueStore): { readonly chunkBytes: number; readon
  * Guarantee: a blob appears whole or not at all, and `put`, `get` and `delete` are linearizable. In every method,
  * `timeoutMs` (default 30,000) limits each request to the store, and `signal` the whole call.
  */
-export class Blobs<Metadata = unknown> {
+export class Blobs<Metadata = unknown, SchemaInput = never> {
   readonly name: string
   readonly #context: BlockContext
   readonly #codec: ValueCodec<Metadata>
@@ -108,7 +108,7 @@ export class Blobs<Metadata = unknown> {
   async put(
     key: string,
     source: BlobSource,
-    options: BlobPutOptions<Metadata> = {},
+    options: BlobPutOptions<Metadata | SchemaInput> = {},
   ): Promise<BlobInfo<Metadata> & { readonly resumedBytes: number }> {
     checkKey(key)
     const rows = this.#rows('put', options, putNames)
@@ -254,9 +254,9 @@ export class Blobs<Metadata = unknown> {
       await createKeyspace(this.#context, keyspace, this.#replication, call)
   }
 
-  async #serialize(metadata: Metadata | undefined): Promise<unknown> {
+  async #serialize(metadata: unknown): Promise<unknown> {
     if (metadata === undefined) return undefined
-    const bytes = await this.#codec.encode(metadata)
+    const bytes = await this.#codec.encode(metadata as Metadata)
     if (bytes.length > METADATA_BYTES_MAX)
       refuseArgument(`the metadata has ${bytes.length} bytes`, `at most ${METADATA_BYTES_MAX} are allowed`)
     return this.#codec.decode(bytes)

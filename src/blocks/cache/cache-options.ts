@@ -3,9 +3,9 @@ import { described } from '../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption } from '../keyspace/standard-schema.ts'
 
-export interface CacheOptions<Value> {
+export interface CacheOptions<Value, SchemaInput = never> {
   /** How long a value is fresh after it was written. */
   readonly ttlMs: number
   /** How long after `ttlMs` `getOrCompute` still returns the value, while it computes the next one (default 0). */
@@ -19,7 +19,7 @@ export interface CacheOptions<Value> {
   /** How long a computation may run before its signal aborts and its callers get `timeout` (default 60,000). */
   readonly computeTimeoutMs?: number | undefined
   /** Validates values. A stored value that fails validation is a miss. */
-  readonly schema?: StandardSchema<Value> | undefined
+  readonly schema?: SchemaOption<Value, SchemaInput> | undefined
 }
 
 export type CacheSettings = Readonly<Record<Exclude<keyof CacheOptions<unknown>, 'schema'>, number>>

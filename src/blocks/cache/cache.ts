@@ -39,7 +39,7 @@ interface Lookup<Value> {
  * Guarantee: while the store is healthy, one computation serves all callers in all processes. A computation that began
  * before a `set`, `delete` or `clear` is not stored after it.
  */
-export class Cache<Value = unknown> {
+export class Cache<Value = unknown, SchemaInput = never> {
   readonly name: string
   readonly #state: CacheState
   readonly #store: CacheStore
@@ -60,7 +60,7 @@ export class Cache<Value = unknown> {
    * Errors: those of `compute`; `timeout` after `computeTimeoutMs`; `invalid` if JSON or the schema rejects the value;
    * `forbidden`; `aborted`; `closed`.
    */
-  getOrCompute(key: string, compute: Compute<Value>, options?: LookupOptions): Promise<Value> {
+  getOrCompute(key: string, compute: Compute<Value | SchemaInput>, options?: LookupOptions): Promise<Value> {
     const run = (): Promise<Value> => this.#getOrCompute(key, compute, options?.signal)
     return options === undefined ? run() : this.#abortable('cache.getOrCompute', options, run)
   }
@@ -75,7 +75,7 @@ export class Cache<Value = unknown> {
   }
 
   /** Stores a value. Like `delete` and `clear`, it throws the store's error in an outage. */
-  async set(key: string, value: Value, options: CallOptions = {}): Promise<void> {
+  async set(key: string, value: Value | SchemaInput, options: CallOptions = {}): Promise<void> {
     const { store, runtime } = this.#state.context
     checkCacheKey(key)
     await this.#write('cache.set', key, options, async (call) => {
@@ -106,7 +106,11 @@ export class Cache<Value = unknown> {
     return { ...this.#state.stats }
   }
 
-  async #getOrCompute(key: string, compute: Compute<Value>, signal: AbortSignal | undefined): Promise<Value> {
+  async #getOrCompute(
+    key: string,
+    compute: Compute<unknown>,
+    signal: AbortSignal | undefined,
+  ): Promise<Value> {
     if (typeof compute !== 'function') refuseArgument(`compute is ${described(compute)}`, 'pass a function')
     const calledAt = this.#state.tick
     const found = await this.#lookUp(key, this.#store.settings.staleMs)
@@ -138,7 +142,7 @@ export class Cache<Value = unknown> {
   /** Joins this client's computation, waits for another process's, or starts one. */
   async #miss(
     key: string,
-    compute: Compute<Value>,
+    compute: Compute<unknown>,
     { found, calledAt, signal }: LookupOptions & { found: Lookup<Value>; calledAt: number },
   ): Promise<Value> {
     const { computations, context, stats, writes } = this.#state
@@ -171,7 +175,7 @@ export class Cache<Value = unknown> {
     }
   }
 
-  async #refresh(key: string, compute: Compute<Value>, replaces: Version | undefined): Promise<void> {
+  async #refresh(key: string, compute: Compute<unknown>, replaces: Version | undefined): Promise<void> {
     const { computations } = this.#state
     try {
       if (computations.has(key) || (await this.#store.read('claim', key))?.exists !== false) return
@@ -183,7 +187,7 @@ export class Cache<Value = unknown> {
 
   #start(
     key: string,
-    compute: Compute<Value>,
+    compute: Compute<unknown>,
     replaces: Version | undefined,
     isRefresh = false,
   ): Computation {
@@ -194,8 +198,8 @@ export class Cache<Value = unknown> {
     return new Computation(this.#store, { key, replaces, isRefresh, run })
   }
 
-  async #encode(value: Value): Promise<Uint8Array> {
-    const bytes = await this.#codec.encode(value)
+  async #encode(value: unknown): Promise<Uint8Array> {
+    const bytes = await this.#codec.encode(value as Value)
     // Unlike other typed arrays, a Buffer has `toJSON`. Only a schema could convert it back.
     if (this.#codec.schema === undefined && hasConvertedPart(value, ArrayBuffer.isView))
       refuseArgument(

@@ -9,7 +9,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
 import { Topic } from '../topic/topic.ts'
@@ -23,9 +23,9 @@ import { StreamReader } from './stream-reader.ts'
 import { isRemovalMarker, readHead, StreamRows } from './stream-rows.ts'
 import { type DecideOptions, type EventStoreCounts, StreamWriter } from './stream-writer.ts'
 
-export interface EventStoreOptions<State, Event> {
+export interface EventStoreOptions<State, Event, SchemaInput = never> {
   /** A Standard Schema (zod, valibot, arktype …) for the current version of the events. */
-  readonly schema?: StandardSchema<Event>
+  readonly schema?: SchemaOption<Event, SchemaInput>
   /** The state before the first event. Each stream starts with its own copy. */
   readonly initial: State
   /**
@@ -87,7 +87,7 @@ const notInRemovals: Misplaced = {
  * decision read its state. The events of all streams have one total order without gaps, which `subscribe` and `read`
  * follow.
  */
-export class EventStore<State, Event> {
+export class EventStore<State, Event, SchemaInput = never> {
   readonly name: string
   readonly #context: TopicContext
   readonly #versions: EventVersions<Event>
@@ -132,10 +132,10 @@ export class EventStore<State, Event> {
    */
   decide(
     stream: string,
-    decide: (state: State) => readonly Event[] | Promise<readonly Event[]>,
+    decide: (state: State) => readonly (Event | SchemaInput)[] | Promise<readonly (Event | SchemaInput)[]>,
     options: DecideOptions = {},
   ): Promise<State> {
-    return this.#writer.decide(stream, decide, options)
+    return this.#writer.decide(stream, decide as (state: State) => readonly Event[], options)
   }
 
   /** Gives projections access to the topic that holds the events of all streams. */
@@ -218,7 +218,7 @@ export class EventStore<State, Event> {
   }
 
   /** Lists the dead letters of a consumer group. Their `data`, and corrected data for `replay`, have the current version. */
-  deadLetters(group: string): AsyncIterable<DeadEvent<Event>> {
+  deadLetters(group: string): AsyncIterable<DeadEvent<Event, SchemaInput>> {
     checkResourceName('group', group)
     return deadLetters(this.#context.store, this.name, group, {
       read: this.#topic[internal].read,

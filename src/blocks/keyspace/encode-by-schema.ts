@@ -112,5 +112,5 @@ function withGenerated(
   return { ...(options.keepsRemoved && input), ...Object.fromEntries(merged) }
 }
 
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
+export const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype

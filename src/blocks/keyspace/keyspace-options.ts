@@ -9,7 +9,7 @@ import type { IndexDefinitions } from './indexes/index-definition.ts'
 import type { IndexValue } from './indexes/index-value.ts'
 import type { KeyspaceWatchOptions } from './keyspace-watch.ts'
 import type { ListOptions } from './list-options.ts'
-import type { StandardSchema } from './standard-schema.ts'
+import type { SchemaOption } from './standard-schema.ts'
 import { jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
 
 /** The option by which `put`, `delete` and `commit` join an SQL transaction. */
@@ -21,7 +21,7 @@ export interface KeyspaceJoinOptions {
   readonly tx?: OpenTransaction | undefined
 }
 
-export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>> {
+export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>, SchemaInput = never> {
   /**
    * The default consistency level of reads. The keyspace cannot be opened if the engine does not support it. The
    * default is `strong`; a leaderless keyspace reads with the quorum that it was created with.
@@ -31,7 +31,7 @@ export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>> {
    * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads. A value that is
    * written and read back has the schema's transforms applied only once.
    */
-  readonly schema?: StandardSchema<Value> | undefined
+  readonly schema?: SchemaOption<Value, SchemaInput> | undefined
   /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */
   readonly codec?: ValueCodec<Value> | undefined
   /** Secondary indexes, by name. Each is built on first use, and then maintained in the same commit as the rows. */

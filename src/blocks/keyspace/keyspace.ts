@@ -61,6 +61,9 @@ import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreada
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
 import { encodeJson, type ValueCodec } from './value-codec.ts'
 
+// biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
+export type AnyIndexes = any
+
 /** The internal interface that other blocks use to encode a keyspace's keys and values. */
 export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
@@ -86,8 +89,7 @@ export interface KeyspaceHandle<Value> {
  *
  * Guarantees and errors are those of `KeyValueStore`. A stored value that the codec cannot read is `corrupt`.
  */
-// biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
-export class Keyspace<Value, Indexes = any> {
+export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   readonly name: string
   readonly #store: KeyValueStore
   #handle: KeyspaceHandle<Value> | undefined
@@ -168,10 +170,14 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /** Writes a value. With `ttlMs` or a `lease` the entry expires; otherwise it is permanent. */
-  async put(key: string, value: Value, options?: PutOptions & KeyspaceJoinOptions): Promise<Written> {
+  async put(
+    key: string,
+    value: Value | SchemaInput,
+    options?: PutOptions & KeyspaceJoinOptions,
+  ): Promise<Written> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
-    const bytes = await this.#codec.encode(value)
+    const bytes = await this.#codec.encode(value as Value)
     return this.#inSpan('put', () => this.#writes.put(stored, bytes, call))
   }
 
@@ -340,7 +346,10 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /** Applies several changes atomically, with the guarantees of `KeyValueStore.commit`. */
-  async commit(changes: KeyspaceTransaction<Value>, options?: SessionOptions & KeyspaceJoinOptions) {
+  async commit(
+    changes: KeyspaceTransaction<Value | SchemaInput>,
+    options?: SessionOptions & KeyspaceJoinOptions,
+  ) {
     validateTransactionShape(changes)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
@@ -390,7 +399,7 @@ export class Keyspace<Value, Indexes = any> {
     return inSpan({}, { name: `${verb} ${this.name}` }, run)
   }
 
-  async #operation(operation: KeyspaceOperation<Value>): Promise<Operation> {
+  async #operation(operation: KeyspaceOperation<unknown>): Promise<Operation> {
     const key = this.#key(operation.key)
     if (operation.kind === 'delete') return { kind: 'delete', key }
     if ((operation.kind as Operation['kind']) === 'append') {
@@ -400,7 +409,7 @@ export class Keyspace<Value, Indexes = any> {
     return {
       kind: 'put',
       key,
-      value: await this.#codec.encode(operation.value),
+      value: await this.#codec.encode(operation.value as Value),
       ...(ttlMs !== undefined && { ttlMs }),
       ...(lease !== undefined && { lease }),
     }

@@ -19,7 +19,7 @@ import { DEFAULT_GRACE_MS } from '../core/handler-run.ts'
 import { resolvedId } from '../core/key-scope.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
 import { checkWorkLimits } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkKeyOptions, type KeyOptions, storeLimits } from '../queue/keys/key-limits.ts'
@@ -41,7 +41,7 @@ import { SagaWorker } from './worker/saga-worker.ts'
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
 
-export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
+export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOptions<Input> {
   /**
    * The version of the saga function (default 1). If you change the code but keep the version, running sagas continue
    * with the new code. For an incompatible change, raise the version, and keep the old function deployed until all
@@ -52,7 +52,7 @@ export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
    * A Standard Schema (Zod, Valibot, ArkType and others). It validates the input at `start`, and decodes it on every
    * run.
    */
-  readonly schema?: StandardSchema<Input>
+  readonly schema?: SchemaOption<Input, SchemaInput>
   /** Retention of an ended saga, with its steps and its result (default 7 days). */
   readonly keepMs?: number
   /**
@@ -117,9 +117,9 @@ const workOptionNames: Names<SagaWorkOptions> = {
 declare module '../transaction/tx.ts' {
   interface Tx {
     /** Starts a saga, unless one with this id exists. The saga exists if and only if this transaction commits. */
-    start<Input, Result>(
-      saga: Saga<Input, Result>,
-      input: NotInferred<Input>,
+    start<Input, Result, SchemaInput = never>(
+      saga: Saga<Input, Result, SchemaInput>,
+      input: NotInferred<Input | SchemaInput>,
       options: Pick<StartOptions, 'id' | 'key'>,
     ): void
   }
@@ -132,7 +132,11 @@ declare module './steps.ts' {
      *
      * Errors: `step-failed` when the child has failed and was compensated.
      */
-    call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result>
+    call<Input, Result, SchemaInput = never>(
+      name: string,
+      saga: Saga<Input, Result, SchemaInput>,
+      input: Input | NotInferred<SchemaInput>,
+    ): Promise<Result>
   }
 }
 
@@ -155,7 +159,7 @@ declare module './steps.ts' {
  * `stuck` and reports why. Each step runs at least once, and gets a stable idempotency key to pass to the services that
  * it calls.
  */
-export class Saga<Input = unknown, Result = unknown> {
+export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
   readonly name: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -210,15 +214,18 @@ export class Saga<Input = unknown, Result = unknown> {
    * Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction
    * commits; `get(id)` then finds it.
    */
-  start(input: Input, options: StartOptions & JoinOptions): Promise<void>
+  start(input: Input | SchemaInput, options: StartOptions & JoinOptions): Promise<void>
   /**
    * Starts a saga, or returns the existing one with this id. Once this resolves, the saga is stored and no longer
    * depends on this process.
    */
-  start(input: Input, options: StartOptions): Promise<SagaRun<Result>>
+  start(input: Input | SchemaInput, options: StartOptions): Promise<SagaRun<Result>>
   /** Overload for callers whose `tx` may be undefined. */
-  start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<SagaRun<Result> | undefined>
-  async start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
+  start(
+    input: Input | SchemaInput,
+    options: StartOptions & Partial<JoinOptions>,
+  ): Promise<SagaRun<Result> | undefined>
+  async start(input: Input | SchemaInput, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
     checkOptionNames(this.#context, options, {
       call: 'saga.start',
       names: startOptionNames,

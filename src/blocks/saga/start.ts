@@ -6,10 +6,12 @@ import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { keyScopes, resolvedId, scopedId } from '../core/key-scope.ts'
 import { logOf } from '../core/monitor.ts'
+import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
-import { type KeyOptions, keyOf, withKey } from '../queue/keys/key-limits.ts'
+import type { KeyOptions } from '../queue/keys/key-limits.ts'
+import { withKey } from '../queue/keys/with-key.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Creation } from '../transaction/creations.ts'
 import type { OptionalWrites, Participant } from '../transaction/participant.ts'
@@ -70,9 +72,11 @@ export async function newSaga(
 ): Promise<SagaStart> {
   checkSagaId(givenId)
   const moment = nextMoment(context.runtime)
-  const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), () =>
-    keyOf(keys, input as never, explicitKey),
-  )
+  const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), keys, {
+    data: input,
+    key: explicitKey,
+    read: schema && ((bytes) => readBySchema(schema, JSON.parse(text(bytes)).input)),
+  })
   const repeated = keyScopes.getStore()?.isUndo
     ? await repeatedId(context, name, givenId, encoded)
     : undefined

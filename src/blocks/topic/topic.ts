@@ -23,7 +23,7 @@ import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { monitorOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
@@ -57,9 +57,9 @@ import type { TopicContext } from './topic-context.ts'
 import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
-export interface TopicOptions<Data> {
+export interface TopicOptions<Data, SchemaInput = never> {
   /** Validates the data of events. Any Standard Schema library works, such as Zod or Valibot. */
-  readonly schema?: StandardSchema<Data>
+  readonly schema?: SchemaOption<Data, SchemaInput>
   /**
    * Returns the ordering key of an event. Events with the same key are handled in publication order. By default every
    * event has a unique key. With a schema, the function receives the data as consumers do, including defaults.
@@ -122,9 +122,9 @@ declare module '../transaction/tx.ts' {
      * Publishes an event, which exists if and only if this transaction commits. The event is skipped if its
      * `idempotencyKey` was used in the last 24 hours.
      */
-    publish<Data>(
-      topic: Topic<Data>,
-      data: NotInferred<Data>,
+    publish<Data, SchemaInput = never>(
+      topic: Topic<Data, SchemaInput>,
+      data: NotInferred<Data | SchemaInput>,
       options?: { readonly idempotencyKey?: string | undefined },
     ): void
   }
@@ -144,7 +144,7 @@ declare module '../transaction/tx.ts' {
  * effects outside the store happen at least once; use `event.id`, which is the same in every attempt, to deduplicate
  * them.
  */
-export class Topic<Data> {
+export class Topic<Data, SchemaInput = never> {
   readonly name: string
   readonly #context: TopicContext
   readonly #codec: TopicCodec<Data>
@@ -172,18 +172,21 @@ export class Topic<Data> {
    * Publishes inside a transaction: the event exists if and only if the transaction commits. No cursor is returned,
    * because the event has none before the commit.
    */
-  publish(data: Data, options: PublishOptions & JoinOptions): Promise<void>
+  publish(data: Data | SchemaInput, options: PublishOptions & JoinOptions): Promise<void>
   /**
    * Publishes an event, and resolves when it is durable. `data` is serialized at the call, so the caller may reuse it.
    * Pass the returned `cursor` to `read` to continue after the event. On Kafka it covers only the event's partition.
    */
-  publish(data: Data, options?: PublishOptions): Promise<{ readonly cursor: string }>
+  publish(data: Data | SchemaInput, options?: PublishOptions): Promise<{ readonly cursor: string }>
   /** Publishes inside `tx` if it is defined. Otherwise publishes directly, and returns the cursor. */
   publish(
-    data: Data,
+    data: Data | SchemaInput,
     options: PublishOptions & Partial<JoinOptions>,
   ): Promise<{ readonly cursor: string } | undefined>
-  async publish(data: Data, options: PublishOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+  async publish(
+    data: Data | SchemaInput,
+    options: PublishOptions & Partial<JoinOptions> = {},
+  ): Promise<unknown> {
     const rules = { call: 'topic.publish', names: publishNames, foreign: foreignPublishOptions }
     checkOptionNames(this.#context, options, rules)
     const { tx, signal, timeoutMs } = options
@@ -194,7 +197,7 @@ export class Topic<Data> {
     if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey })
     if (tx === undefined && idempotencyKey !== undefined) this.#checkSupportsIdempotencyKeys()
     const publishing = inSpan(this.#context, messageSpan('publish', this.name), async () => {
-      const event = await this.#createEvent(data)
+      const event = await this.#createEvent(data as Data)
       if (tx !== undefined)
         return publishInSql(this.#context, this.name, event, { ...call, tx, idempotencyKey })
       const appended = await this.#publisher.publish(event, call, idempotencyKey)
@@ -311,7 +314,7 @@ export class Topic<Data> {
   }
 
   /** Lists the dead letters of a consumer group, in publication order. */
-  deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
+  deadLetters(group: string): AsyncIterable<DeadEvent<Data, SchemaInput>> {
     checkResourceName('group', group)
     return deadLetters(this.#context.store, this.name, group, this.#codec)
   }
@@ -320,7 +323,7 @@ export class Topic<Data> {
    * Lists the events that were published in transactions and that the external log, such as Kafka, refused
    * permanently, in commit order. `replay` puts an event back at the end of the outbox, with the same id.
    */
-  outboxDeadLetters(): AsyncIterable<DeadEvent<Data>> {
+  outboxDeadLetters(): AsyncIterable<DeadEvent<Data, SchemaInput>> {
     return outboxDeadLetters(this.#context.store, this.name, this.#codec)
   }
 

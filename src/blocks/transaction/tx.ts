@@ -1,7 +1,7 @@
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { Entry } from '../keyspace/entry.ts'
-import type { Keyspace } from '../keyspace/keyspace.ts'
+import type { AnyIndexes, Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
 
 // More methods are added to this interface in other files, next to the class that they take: `add` (queue), `publish`
@@ -22,7 +22,12 @@ export interface Tx {
    * commit, the commit fails and the function runs again.
    */
   list<Value>(keyspace: Keyspace<Value>, part?: KeyspacePart): Promise<readonly ListedEntry<Value>[]>
-  put<Value>(keyspace: Keyspace<Value>, key: string, value: NotInferred<Value>, options?: TxPutOptions): void
+  put<Value, SchemaInput = never>(
+    keyspace: Keyspace<Value, AnyIndexes, SchemaInput>,
+    key: string,
+    value: NotInferred<Value | SchemaInput>,
+    options?: TxPutOptions,
+  ): void
   delete<Value>(keyspace: Keyspace<Value>, key: string): void
   /**
    * Marks an event, a saga step, a job or a batch of jobs as done, atomically with the transaction's writes. If another process has claimed it in the

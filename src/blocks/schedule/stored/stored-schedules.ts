@@ -99,7 +99,7 @@ interface JobData<Data> {
  * Guarantee: the workers of the queue fire the schedules. One commit adds the job and advances the schedule, so each
  * occurrence adds at most one job, however many processes run. Its id is `<schedule id>/<ISO time of the occurrence>`.
  */
-export class StoredSchedules<Data> {
+export class StoredSchedules<Data, SchemaInput = never> {
   readonly #context: BlockContext
   readonly #queue: ScheduledQueue
   readonly #jobData: JobData<Data>
@@ -116,7 +116,12 @@ export class StoredSchedules<Data> {
    * kept, so any number of processes can safely put the same schedule at startup. If `when` has changed, it applies
    * from the current time. Occurrences that are already due still follow `catchUp`, with the new data and options.
    */
-  async put(id: string, when: When, data: Data, options: PutScheduleOptions = {}): Promise<void> {
+  async put(
+    id: string,
+    when: When,
+    data: Data | SchemaInput,
+    options: PutScheduleOptions = {},
+  ): Promise<void> {
     checkScheduleId(id)
     const { tx, signal, timeoutMs } = options ?? {}
     const call = { signal, timeoutMs }
@@ -126,7 +131,7 @@ export class StoredSchedules<Data> {
     const join = this.#joiner(tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
     const { firstAt } = this.#occurrences.start(times, settings, nowMs)
-    const defining = this.#jobData.capture(data, options).then(({ data: bytes, group: key }) => {
+    const defining = this.#jobData.capture(data as Data, options).then(({ data: bytes, group: key }) => {
       const definition = { settings: { ...settings, key }, firstAt, data: bytes }
       this.#check(definition)
       return (rows: ScheduleRows): Definition => this.#inherit(definition, rows, nowMs)

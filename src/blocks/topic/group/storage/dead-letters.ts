@@ -14,7 +14,7 @@ import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './sto
  * An event that has failed permanently in one consumer group, or in the outbox. It is kept until it is replayed or
  * discarded.
  */
-export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
+export interface DeadEvent<Data, SchemaInput = never> extends BaseDeadLetter<Data> {
   readonly key: string
   /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
@@ -28,7 +28,7 @@ export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
    * Redelivers the event to this group, or returns it to the outbox. If `data` is set, it replaces the event's data. Returns false if the event is
    * no longer a dead letter.
    */
-  replay(options?: CallOptions & { readonly data?: Data }): Promise<boolean>
+  replay(options?: CallOptions & { readonly data?: Data | SchemaInput }): Promise<boolean>
 }
 
 export interface EventCodec<Data> {
