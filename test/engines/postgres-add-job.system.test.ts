@@ -1,10 +1,13 @@
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { identityOf, locationInId } from '../../src/blocks/queue/job-id.ts'
 import { DATA_BYTES_MAX, decodeJob } from '../../src/blocks/queue/job-rows.ts'
 import { hashOf } from '../../src/blocks/queue/keys/group-rows.ts'
 import { type JobOptions, newJob } from '../../src/blocks/queue/new-jobs.ts'
+import { migrationSql } from '../../src/engines/postgres/migrate.ts'
 import { Staging } from '../../src/engines/postgres/write/staging.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
@@ -127,18 +130,24 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     const [client, jobs] = [await connect(), dure.queue('limits')]
     const data = (sizeBytes: number) => JSON.stringify('é'.repeat(sizeBytes / 2 - 1))
     const refused: [Record<string, unknown>, string][] = [
-      ...['Mails', '', null, 'a\n', 'a'.repeat(64), '+saga'].map(
+      ...['1st', 'a b', '', null, 'a\n', 'a'.repeat(64), '+saga'].map(
         (queue): [Record<string, unknown>, string] => [{ queue }, 'the queue name is'],
       ),
-      [{ data: null }, 'data is null'],
       [{ data: data(DATA_BYTES_MAX + 2) }, 'has 1000002 bytes'],
       [{ priority: 10 }, 'priority is 10'],
       [{ delay: '-1 second' }, 'delay is'],
       [{ run_at: 'infinity' }, 'run_at is infinity'],
       [{ delay: '1 second', run_at: new Date() }, 'both delay and run_at'],
       [{ key: '' }, 'key has 0 characters'],
-      [{ key: 'a'.repeat(257) }, 'key has 257 characters'],
-      [{ idempotency_key: '😀'.repeat(65) }, 'idempotency_key has 130 characters'],
+      [{ key: 'a'.repeat(4_097) }, 'key has 4097 characters'],
+      [{ idempotency_key: '😀'.repeat(2_049) }, 'idempotency_key has 4098 characters'],
+      [{ unique_key: '주'.repeat(4_097) }, 'unique_key has 4097 characters'],
+      [{ unique_key: 'a', idempotency_key: 'a' }, 'both unique_key and idempotency_key'],
+      [{ name: '' }, 'name has 0 characters'],
+      [{ name: 'a'.repeat(129) }, 'name has 129 characters'],
+      [{ attempts: 0 }, 'attempts is 0'],
+      [{ attempts: 10_001 }, 'attempts is 10001'],
+      [{ backoff: '-1 second' }, 'backoff is'],
     ]
     for (const [args, message] of refused)
       await expect(addJob(client, { queue: 'limits', ...args })).rejects.toMatchObject({
@@ -206,6 +215,68 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     await upgrading.close()
     await addJob(await connect(), { queue: 'jobs' }, 'old')
     await expect.poll(() => handled, PATIENT).toEqual([1])
+  })
+
+  describe('an upgrade from d0fd73ef', () => {
+    const release = openRelease('d0fd73ef')
+    const script = (schema: string) => migrationSql({ schema, role: undefined })
+    async function openOld(schema: string, url = server.url): Promise<Dure> {
+      const old = await (await release.load()).open({
+        engine: (await release.loadPostgres()).postgres({ url, schema }),
+      })
+      onTestFinished(() => old.close())
+      await old.cursor({ timeoutMs: 30_000 })
+      return old
+    }
+
+    test('keeps the owner, the grants, prepared calls and dependent views of the function', async () => {
+      const admin = await connect()
+      await admin.query(`create role keeper login; create role "Caller" login; create role stranger login;
+        create schema kept authorization keeper; grant usage on schema kept to public`)
+      const connectAs = (role: string) => connect(server.url.replace('app@', `${role}@`))
+      const old = await openOld('kept', server.url.replace('app@', 'keeper@'))
+      await admin.query(`grant execute on function kept.add_job to "Caller" with grant option;
+        create view adding as select kept.add_job('jobs', '3'); grant select on adding to public`)
+      const [caller, stranger] = [await connectAs('Caller'), await connectAs('stranger')]
+      await caller.query(`prepare positional (jsonb) as select kept.add_job('jobs', $1, null, null, 0, null, null, true);
+        execute positional ('1')`)
+      for (let run = 0; run < 2; run++) await admin.query(script('kept'))
+
+      await caller.query(
+        `execute positional ('2'); table adding; select kept.add_job('jobs', '4', name => 'new')`,
+      )
+      const handled: number[] = []
+      await old.queue<number>('jobs').work(({ data }) => void handled.push(data))
+      await expect.poll(() => handled, PATIENT).toEqual([1, 2, 3, 4])
+      const { rows } = await admin.query(`select proowner::regrole::text as owner,
+        has_function_privilege('Caller', oid, 'execute with grant option') as may_grant from pg_proc where oid = 'kept.add_job'::regproc`)
+      expect(rows).toEqual([{ owner: 'keeper', may_grant: true }])
+      await admin.query('revoke execute on function kept.add_job from "Caller"')
+      for (const client of [caller, stranger])
+        for (const call of [`select kept.add_job('jobs')`, 'table adding'])
+          await expect(client.query(call)).rejects.toThrow('permission denied for function add_job')
+      await admin.query('drop role "Caller"')
+    })
+
+    test('keeps a grant to public, fails no call in flight, and cannot be undone by the earlier script', async () => {
+      const old = await openOld('busy')
+      const [admin, client] = [await connect(), await connect()]
+      await admin.query(`create role anyone; grant usage on schema busy to public; grant execute on function busy.add_job to public;
+        select pg_advisory_lock(1)`)
+      const calls = client.query(`set role anyone; select busy.add_job('jobs', to_jsonb(n)),
+        case when n = 2 then pg_advisory_xact_lock(1) end from generate_series(1, 4) as n`)
+      const isWaiting = async () => (await admin.query('select from pg_locks where not granted')).rowCount
+      await expect.poll(isWaiting, PATIENT).toBe(1)
+      await admin.query(script('busy'))
+      await admin.query('select pg_advisory_unlock(1)')
+      await calls
+      const earlier = await import(
+        pathToFileURL(join(release.directory, 'engines/postgres/schema/schema-sql.js')).href
+      )
+      await expect(admin.query(earlier.schemaSql('"busy"', "'busy'"))).rejects.toThrow('is not unique')
+      await client.query(`select busy.add_job('jobs', '5')`)
+      expect(await old.queue('jobs').count()).toMatchObject({ waiting: 5 })
+    })
   })
 })
 

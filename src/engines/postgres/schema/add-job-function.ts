@@ -1,4 +1,4 @@
-import { NAME_PATTERN } from '../../../foundation/resource-name.ts'
+import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
@@ -6,7 +6,9 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
 // test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.
 const DATA_BYTES_MAX = 1_000_000
-const KEY_CHARACTERS_MAX = 256
+const KEY_CHARACTERS_MAX = 4_096
+const JOB_NAME_CHARACTERS_MAX = 128
+const ATTEMPTS_MAX = 10_000
 const PRIORITY_MAX = 9
 const DELAY_DAYS_MAX = 1_000 * 365
 
@@ -16,11 +18,59 @@ const DELAY_DAYS_MAX = 1_000 * 365
  */
 const NOTIFIED_CLIENTS = 2
 
-/**
- * Returns the SQL that creates `add_job`, the function with which applications enqueue a job from SQL. Its signature is
- * public API. `schema` is a quoted identifier.
- */
+/** The parameters of `add_job` up to revision 7. They are public API, and new ones follow them. */
+const EARLIER_PARAMETERS = `queue text, data jsonb default null, delay interval default null, run_at timestamptz default null,
+  priority int default 0, idempotency_key text default null, key text default null, wake_workers boolean default true`
+const EARLIER_TYPES = 'text, jsonb, interval, timestamptz, int, text, text, boolean'
+const PARAMETERS = `${EARLIER_PARAMETERS},
+  name text default null, attempts int default null, backoff interval default null, unique_key text default null`
+const TYPES = `${EARLIER_TYPES}, text, int, interval, text`
+
+/** Returns the SQL that creates `add_job`, with which applications enqueue a job from SQL. `schema` is a quoted identifier. */
 export const addJobFunctionSql = (schema: string): string => `
+${helpersSql(schema)}
+do $add_job$ declare
+  is_new constant boolean := to_regprocedure('${schema}.add_job(${TYPES})') is null;
+begin
+  ${functionSql(schema)}
+  if is_new then revoke execute on function ${schema}.add_job(${TYPES}) from public; end if;
+end $add_job$;
+${replaceEarlierSql(schema)}`
+
+/**
+ * Parameters cannot be added to a function, and an overload would make calls and grants ambiguous. So the new function takes
+ * over the name, the owner and the grants of the earlier one. That is not dropped, because calls may be in flight, and views
+ * may depend on it. It forwards with its caller's privileges, so that only the grants on `add_job` count.
+ */
+const replaceEarlierSql = (schema: string): string => `
+do $earlier$ declare
+  earlier constant regprocedure := to_regprocedure('${schema}.add_job(${EARLIER_TYPES})');
+  latest constant regprocedure := '${schema}.add_job(${TYPES})';
+  privilege record;
+begin
+  if earlier is not null then
+    execute format('alter function %s owner to %s', latest, (select proowner::regrole from pg_proc where oid = earlier));
+    for privilege in select case when grantee = 0 then 'public' else grantee::regrole::text end as target, is_grantable
+      from pg_proc, aclexplode(proacl) where oid = earlier and grantee <> proowner
+    loop
+      execute format('grant execute on function %s to %s %s', latest, privilege.target, case when privilege.is_grantable then 'with grant option' end);
+      execute format('revoke execute on function %s from %s cascade', earlier, privilege.target);
+    end loop;
+    execute format('alter function %s rename to add_job_7', earlier);
+  end if;
+  -- This also runs after a rename of the schema.
+  if to_regproc('${schema}.add_job_7') is not null then
+    create or replace function ${schema}.add_job_7(${EARLIER_PARAMETERS}) returns text language plpgsql as $function$
+    begin
+      return ${schema}.add_job(queue, data, delay, run_at, priority, idempotency_key, key, wake_workers);
+    end
+    $function$;
+    grant execute on function ${schema}.add_job_7 to public;
+  end if;
+end $earlier$;
+`
+
+const helpersSql = (schema: string): string => `
 create or replace function ${schema}.base36(number bigint, width int) returns text language plpgsql immutable as $function$
 declare
   digits text := '';
@@ -33,19 +83,24 @@ begin
 end
 $function$;
 
--- Counts UTF-16 code units, as JavaScript does, so that the library accepts every key that passes.
+-- The length of a string in JavaScript, so that the library accepts and stores a key as this function does.
+create or replace function ${schema}.utf16_length(value text) returns int language plpgsql stable strict as $function$
+declare
+  bytes constant bytea := convert_to(value, 'UTF8');
+  characters constant int := length(bytes, 'UTF8');
+begin
+  if characters = length(bytes) then return characters; end if;
+  return characters + (select count(*) from generate_series(0, length(bytes) - 1) as at where get_byte(bytes, at) >= 240);
+end
+$function$;
+-- The owner of add_job may not be the role that creates this function.
+grant execute on function ${schema}.utf16_length to public;
+
 create or replace function ${schema}.check_job_key(name text, value text, length_max int)
 returns void language plpgsql as $function$
 declare
-  bytes constant bytea := convert_to(value, 'UTF8');
-  units bigint := length(bytes);
+  units constant int := ${schema}.utf16_length(value);
 begin
-  if units > length_max then
-    units := length(bytes, 'UTF8');
-    if units <= length_max then
-      units := units + (select count(*) from generate_series(0, length(bytes) - 1) as at where get_byte(bytes, at) >= 240);
-    end if;
-  end if;
   if units not between 1 and length_max then
     raise invalid_parameter_value using message = format(
       'add_job: %s has %s characters: use 1 to %s, or null for none', name, units, length_max);
@@ -56,11 +111,17 @@ $function$;
 create or replace function ${schema}.staged_put(key bytea, value text) returns jsonb language sql stable as $function$
   select jsonb_build_object('kind', 'put', 'key', encode(key, 'base64'), 'value', encode(convert_to(value, 'UTF8'), 'base64'))
 $function$;
+`
 
+/** Replaces a key that is too long for the key of a row with its hash. */
+const shortenSql = (schema: string, key: string): string =>
+  `if ${schema}.utf16_length(${key}) > ${limits.idempotencyKeyCharactersMax} then
+    ${key} := 'sha256:' || encode(sha256(convert_to(${key}, 'UTF8')), 'hex');
+  end if;`
+
+const functionSql = (schema: string): string => `
 -- It runs with the privileges of its owner, so that a caller needs none on the tables.
-create or replace function ${schema}.add_job(
-  queue text, data jsonb, delay interval default null, run_at timestamptz default null, priority int default 0,
-  idempotency_key text default null, key text default null, wake_workers boolean default true)
+create or replace function ${schema}.add_job(${PARAMETERS})
 returns text language plpgsql security definer set search_path = pg_catalog, pg_temp ${PLAN_SETTINGS} as $function$
 declare
   zero constant bytea := decode('00', 'hex');
@@ -69,7 +130,8 @@ declare
   added_ms constant bigint := now_us / 1000;
   -- Orders the jobs of one millisecond.
   sequence_number constant int := 1 + now_us % 1000;
-  data_text constant text := data::text;
+  -- One space stands for no data.
+  data_text constant text := coalesce(data::text, ' ');
   data_bytes constant int := length(convert_to(data_text, 'UTF8'));
   due_ms bigint := added_ms;
   problem text;
@@ -83,15 +145,14 @@ declare
   job_position bytea;
   job_value text;
   watched_key bytea;
-  locator_key bytea;
+  absent_key bytea;
   operations jsonb;
   comparisons jsonb := '[]';
 begin
   priority := coalesce(priority, 0);
   problem := case
-    when queue is null or queue !~ '^${NAME_PATTERN}$' then format(
-      'the queue name is %L: use 1 to 63 characters from a-z, 0-9 and ''-'', starting with a letter', left(queue, 100))
-    when data is null then 'data is null: pass a JSON value, such as ''{}'' or ''null'''
+    when queue is null or queue !~ '^${WIDE_NAME_PATTERN}$' then format(
+      'the queue name is %L: ${WIDE_NAME_ADVICE}', left(queue, 100))
     when data_bytes > ${DATA_BYTES_MAX} then format(
       'the data of the job has %s bytes: at most ${DATA_BYTES_MAX} are accepted; store it elsewhere, and add its key', data_bytes)
     when priority not between -${PRIORITY_MAX} and ${PRIORITY_MAX} then format(
@@ -101,10 +162,18 @@ begin
       'delay is %s: use an interval from 0 to ${DELAY_DAYS_MAX} days', delay)
     when run_at > now_at + interval '${DELAY_DAYS_MAX} days' then format(
       'run_at is %s: use a time within ${DELAY_DAYS_MAX} days', run_at)
+    when attempts not between 1 and ${ATTEMPTS_MAX} then format('attempts is %s: use an integer from 1 to ${ATTEMPTS_MAX}', attempts)
+    when backoff not between interval '0' and interval '${DELAY_DAYS_MAX} days' then format(
+      'backoff is %s: use an interval from 0 to ${DELAY_DAYS_MAX} days', backoff)
+    when unique_key is not null and idempotency_key is not null then 'the job has both unique_key and idempotency_key: use one of them'
   end;
   if problem is not null then raise invalid_parameter_value using message = 'add_job: ' || problem; end if;
-  perform ${schema}.check_job_key('idempotency_key', idempotency_key, ${limits.idempotencyKeyCharactersMax}),
-    ${schema}.check_job_key('key', key, ${KEY_CHARACTERS_MAX});
+  perform ${schema}.check_job_key('idempotency_key', idempotency_key, ${KEY_CHARACTERS_MAX}),
+    ${schema}.check_job_key('unique_key', unique_key, ${KEY_CHARACTERS_MAX}),
+    ${schema}.check_job_key('key', key, ${KEY_CHARACTERS_MAX}),
+    ${schema}.check_job_key('name', name, ${JOB_NAME_CHARACTERS_MAX});
+  ${shortenSql(schema, 'idempotency_key')}
+  ${shortenSql(schema, 'unique_key')}
 
   run_at := coalesce(run_at, now_at + delay);
   if run_at > now_at then due_ms := ceil(round(extract(epoch from run_at)::numeric, 6) * 1000); end if;
@@ -123,7 +192,10 @@ begin
   order_text := lpad(to_hex(sequence_number), 4, '0');
   job_position := rank_text::bytea || zero || (due_text || order_text)::bytea || zero || convert_to(job_id, 'UTF8');
   job_value := concat('{"id":', to_json(job_id), ',"addedAt":', added_ms, ',"begun":0',
-    case when idempotency_key is not null then ',"isOnce":true' end, ',"group":' || to_json(key)::text, '}', chr(10), data_text);
+    case when idempotency_key is not null then ',"isOnce":true' end, ',"group":' || to_json(key)::text,
+    ',"name":' || to_json(name)::text, ',"attempts":' || attempts,
+    ',"backoffMs":' || trim_scale(round(extract(epoch from backoff)::numeric * 1000, 3)),
+    ',"uniqueKey":' || to_json(unique_key)::text, '}', chr(10), data_text);
   if key is null then
     watched_key := queue_prefix || 'job'::bytea || zero || job_position;
     operations := jsonb_build_array(${schema}.staged_put(watched_key, job_value));
@@ -138,13 +210,16 @@ begin
         case when due_ms = added_ms then '' else format('{"id":"%s","addedAt":0,"begun":0}', hash) || chr(10) end));
   end if;
   if idempotency_key is not null then
-    locator_key := queue_prefix || 'used'::bytea || zero || convert_to(job_id, 'UTF8');
-    comparisons := jsonb_build_array(jsonb_build_array(encode(locator_key, 'base64'), 0));
+    absent_key := queue_prefix || 'used'::bytea || zero || convert_to(job_id, 'UTF8');
     -- PostgreSQL's text cannot contain a zero byte, so its JSON escape is written out.
-    operations := operations || ${schema}.staged_put(locator_key, concat(
+    operations := operations || ${schema}.staged_put(absent_key, concat(
       '{"at":"', rank_text, chr(92), 'u0000', due_text, order_text, chr(92), 'u0000', substr(to_json(job_id)::text, 2),
       ',"hash":"' || hash || '"', '}'));
+  elsif unique_key is not null then
+    absent_key := queue_prefix || 'unique'::bytea || zero || convert_to(unique_key, 'UTF8');
+    operations := operations || ${schema}.staged_put(absent_key, job_id);
   end if;
+  if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;
   perform ${schema}.stage(
     jsonb_build_array(jsonb_build_object('compare', comparisons, 'ranges', '[]'::jsonb, 'operations', operations)), 'null', 0);
 
@@ -158,6 +233,4 @@ begin
   end if;
   return job_id;
 end
-$function$;
-revoke execute on function ${schema}.add_job from public;
-`
+$function$;`

@@ -1,0 +1,175 @@
+import { bytesSql } from './change-marks.ts'
+import {
+  IS_CURRENT,
+  intSql,
+  kindSql,
+  msSql,
+  NEVER_MS,
+  NOW_MS,
+  NUL,
+  rowsSql,
+  storedSql,
+  timeSql,
+  valueSql,
+  viewSql,
+} from './view-parts.ts'
+
+// Engines must not import the queue's code, so this file repeats its row format and the rules of `job.state()`.
+// test/engines/postgres-views.system.test.ts checks that they match.
+
+const NEWLINE = bytesSql('\n')
+const SESSION_PREFIX = '+session\0'
+const LABEL_BYTES_MAX = 96
+/** The length of the hash of a job's key. */
+const HASH_LENGTH = 12
+const PRIORITY_MAX = 9
+const MALFORMED = `'the row is malformed: something other than Dure wrote it'`
+
+/** The columns after `id` and `queue`, with their types. */
+const COLUMNS = {
+  name: 'text',
+  key: 'text',
+  state: 'text',
+  attempts: 'int',
+  data: 'jsonb',
+  error: 'text',
+  added_at: 'timestamptz',
+  due_at: 'timestamptz',
+  ended_at: 'timestamptz',
+  result: 'jsonb',
+  priority: 'int',
+  unique_key: 'text',
+  is_dead_letter: 'boolean',
+} as const
+
+const selectList = (id: string, values: Partial<Record<keyof typeof COLUMNS, string>>): string =>
+  Object.entries(COLUMNS).reduce(
+    (list, [name, type]) =>
+      `${list},\n    (${values[name as keyof typeof COLUMNS] ?? 'null'})::${type} as ${name}`,
+    `${id} as id`,
+  )
+
+const lineOf = (bytes: string): string =>
+  `substr(${bytes}, 1, greatest(position(${NEWLINE} in ${bytes}) - 1, 0))`
+const afterLine = (bytes: string): string => `substr(${bytes}, position(${NEWLINE} in ${bytes}) + 1)`
+/** One space stands for no data. */
+const dataOf = (schema: string, bytes: string): string =>
+  `${schema}.decode_json(nullif(${bytes}, ${bytesSql(' ')}))`
+
+/** The columns that live jobs and dead letters take from their `metadata`. */
+const FROM_METADATA = {
+  name: `metadata->>'name'`,
+  key: `metadata->>'group'`,
+  error: `case when jsonb_typeof(metadata->'id') = 'string' then metadata->'errors'->>1 else ${MALFORMED} end`,
+  added_at: timeSql(msSql(`metadata->'addedAt'`)),
+  unique_key: `metadata->>'uniqueKey'`,
+}
+const BEGUN = `coalesce(${intSql(`metadata->'begun'`)}, 0)`
+
+/** The rows of jobs that have not ended: their `place` in the queue, their `value`, and the `session` of a claimed one. */
+function liveRowsSql(schema: string): string {
+  const label = `substr(value, 1, ${LABEL_BYTES_MAX})`
+  const sessionAt = `position(${bytesSql(` ${SESSION_PREFIX}`)} in label)`
+  return `select rest as place, value, null::bytea as session from (${rowsSql(schema, 'job', { withStaged: true })}) as plain
+      union all select substr(rest, ${HASH_LENGTH + 4}), value, null from (${rowsSql(schema, 'group', { withStaged: true })}) as keyed
+        where substr(rest, ${HASH_LENGTH + 2}, 1) between 'c' and 'e'
+      union all select rest, case when ${sessionAt} > 0 then ${afterLine('value')} else value end, substr(label, ${sessionAt} + 1)
+        from (select rest, value, ${lineOf(label)} as label from (${rowsSql(schema, 'run')}) as stored offset 0) as claimed`
+}
+
+/** A row of the job's debounce key. For a job with a key, that ends with NUL and a hash, and jsonb has lost the NUL. */
+function debounceRowSql(schema: string, row: 'data' | 'run'): string {
+  const key = `metadata->'debounce'->>'key'`
+  const bytes = `case when metadata->'group' is null then convert_to(${key}, 'UTF8')
+    else convert_to(left(${key}, -${HASH_LENGTH + 1}), 'UTF8') || ${NUL} || convert_to(right(${key}, ${HASH_LENGTH}), 'UTF8') end`
+  const rowKey = `${kindSql(`debounce\0${row}`)} || ${bytes}`
+  return `case when metadata->'debounce' is not null then ${valueSql(schema, rowKey)} end`
+}
+
+function liveJobsSql(schema: string): string {
+  // A place is the rank of the priority, NUL, the due time and a sequence number in hexadecimal, NUL, and the id.
+  const isPlace = `encode(substr(place, 1, 20), 'escape') ~ '^[01][0-9].000[0-9a-f]{16}.000$'`
+  const placedMs = `case when is_placed then ('x' || encode(substr(place, 4, 12), 'escape'))::bit(48)::bigint end`
+  const latestMs = msSql(`${schema}.decode_json(${lineOf('latest')})`)
+  const isAlive = `exists (select from ${schema}.entry where entry.key = session and ${IS_CURRENT} and not exists (
+      select from ${schema}.lease where lease.id = entry.lease and lease.due <= statement_timestamp()) offset 0)`
+  const data = `case when is_started and length(${afterLine('started')}) > 0 then ${afterLine('started')}
+      else coalesce(${afterLine('latest')}, ${afterLine('value')}) end`
+  return `select ${selectList(`${schema}.decode_text(id)`, {
+    ...FROM_METADATA,
+    state: `case when is_attempt and ${isAlive} then 'running'
+      when session is null and ${msSql(`metadata->'expiresAt'`)} < ${NOW_MS} and ${BEGUN} = 0 then 'expired'
+      when due_ms > greatest(${NOW_MS}, ${msSql(`metadata->'addedAt'`)}) then 'delayed' else 'waiting' end`,
+    attempts: `${BEGUN} + is_attempt::int`,
+    data: dataOf(schema, data),
+    due_at: `case due_ms when ${NEVER_MS} then 'infinity' else ${timeSql('due_ms')} end`,
+    priority: `case when is_placed then ${PRIORITY_MAX} - encode(substr(place, 1, 2), 'escape')::int end`,
+    is_dead_letter: 'false',
+  })}
+  from (
+    -- A worker may claim a job only to postpone it, or to wait for a quota. Neither is an attempt.
+    select *, session is not null and metadata->'isRecovering' is null and (is_started or metadata->'debounce' is null) as is_attempt,
+      greatest(${placedMs}, case when latest is not null and not is_started
+        then least(${latestMs}, ${msSql(`metadata->'debounce'->'latestAt'`)}) end) as due_ms
+    from (
+      select *, coalesce(${lineOf('started')} = id, false) as is_started from (
+        select *, substr(place, case when is_placed then 21 else 1 end) as id,
+          ${debounceRowSql(schema, 'data')} as latest, ${debounceRowSql(schema, 'run')} as started
+        from (
+          select *, ${isPlace} as is_placed, ${schema}.decode_json(${lineOf('value')}) as metadata from (
+      ${liveRowsSql(schema)}
+          ) as stored offset 0
+        ) as decoded offset 0
+      ) as debounced
+    ) as compared offset 0
+  ) as live`
+}
+
+const deadLettersSql = (schema: string): string =>
+  `select ${selectList(`${schema}.decode_text(rest)`, {
+    ...FROM_METADATA,
+    state: `'failed'`,
+    attempts: BEGUN,
+    data: dataOf(schema, afterLine('value')),
+    ended_at: timeSql(`ceil(${msSql(`metadata->'failedAt'`)})`),
+    priority: intSql(`metadata->'priority'`),
+    is_dead_letter: 'true',
+  })}
+  from (
+    select *, ${schema}.decode_json(${lineOf('value')}) as metadata from (${rowsSql(schema, 'dead')}) as stored offset 0
+  ) as dead`
+
+/** An outcome is left out if its job is a dead letter, or if a later job has its id. */
+function outcomesSql(schema: string): string {
+  const versionOf = (kind: string): string =>
+    `coalesce(${storedSql(schema, 'version', `${kindSql(kind)} || rest`)}, 0)`
+  const isValid = `jsonb_typeof(outcome) = 'object'`
+  return `select ${selectList(`${schema}.decode_text(rest)`, {
+    name: `outcome->>'name'`,
+    key: `outcome->'job'->>3`,
+    state: `coalesce(outcome->>'ended', case when ${isValid} and outcome->'error' is null then 'done' else 'failed' end)`,
+    attempts: `coalesce(${intSql(`outcome->'job'->2`)}, 0)`,
+    error: `case when ${isValid} then coalesce(outcome->>'error', outcome->>'lost') else ${MALFORMED} end`,
+    added_at: timeSql(msSql(`outcome->'job'->0`)),
+    ended_at: timeSql(msSql(`outcome->'job'->1`)),
+    result: `outcome->'result'`,
+    is_dead_letter: 'false',
+  })}
+  from (
+    select rest, ${schema}.decode_json(value) as outcome from (${rowsSql(schema, 'end')}) as stored
+    where ${versionOf('dead')} < version and ${versionOf('used')} <= version offset 0
+  ) as ended`
+}
+
+/** Returns the SQL that creates the view `jobs`. Its columns are public API. `schema` is a quoted identifier. */
+export const jobsViewSql = (schema: string): string =>
+  viewSql(schema, {
+    name: 'jobs',
+    space: '+queue',
+    query: `select job.id, owner.name as queue, ${Object.keys(COLUMNS)
+      .map((name) => `job.${name}`)
+      .join(', ')}
+from owner, lateral (
+  ${[liveJobsSql, deadLettersSql, outcomesSql].map((part) => part(schema)).join('\n  union all ')}
+) as job`,
+  })
