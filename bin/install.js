@@ -56,16 +56,19 @@ function missingPackages(directory) {
   const wanted = packagesOf(join(directory, 'package-lock.json'))
   if (wanted === undefined) return []
   const found = packagesOf(join(directory, INSTALLED)) ?? {}
+  const native = wanted['']?.optionalDependencies ?? {}
   const missing = []
   for (const [path, entry] of Object.entries(wanted)) {
     if (!path.startsWith('node_modules/') || entry.peer || !suits(entry)) continue
-    // A package that may fail to install is not worth stopping for, unless it is the Node that runs everything.
-    if (entry.optional && !/\/node-(bin-)?(linux|darwin|win)-/.test(path)) continue
+    const name = path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length)
+    // A package that may fail to install is not worth stopping for, unless it is the Node that runs everything, or one
+    // of Dure's native packages, which are optional only for users of the published package.
+    if (entry.optional && !/^node-(bin-)?(linux|darwin|win)-/.test(name) && !(name in native)) continue
     if (
       (!entry.link && found[path]?.version !== entry.version) ||
       !existsSync(join(directory, path, 'package.json'))
     ) {
-      missing.push(path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length))
+      missing.push(name)
     }
   }
   return missing

@@ -7,7 +7,11 @@ import { rolldown } from 'rolldown'
 import { esmEntries } from './esm-entries.js'
 import { entryNames, manifest, src } from './layout.js'
 
-const INSTALLED = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
+const INSTALLED = Object.keys({
+  ...manifest.dependencies,
+  ...manifest.optionalDependencies,
+  ...manifest.peerDependencies,
+})
 /** Hono is a peer dependency only for the types of `dure/hono`. Dure's servers run on their own, bundled copy. */
 const EXTERNAL = INSTALLED.filter((name) => name !== 'hono')
 

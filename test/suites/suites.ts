@@ -21,7 +21,12 @@ export interface Suite {
 /** Packing rewrites `dist/`, so no other system test may run meanwhile. */
 const installation: Suite = {
   name: 'installation',
-  paths: ['test/package/package.system.test.ts', 'test/package/page-commands.system.test.ts', 'test/stack'],
+  paths: [
+    'test/package/package.system.test.ts',
+    'test/package/without-native-code.system.test.ts',
+    'test/package/page-commands.system.test.ts',
+    'test/stack',
+  ],
 }
 
 /** Without `DURE_REQUIRE_ENGINES`, this file runs on the server of `testPostgres` instead of the installed one. */

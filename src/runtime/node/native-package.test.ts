@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { nativePackage } from './native-package.ts'
 
-test('a package with machine code that is not there: the error says where it is missing and what to do', () => {
+test('the error for a missing native package says where it is missing, and how to install it', () => {
   expect(() => nativePackage('no-such-package')).toThrow(
-    /^the package no-such-package is not installed where file:.*native-package\.ts can find it: .* run `npm install no-such-package` there$/,
+    /^the package no-such-package is not installed where file:.*native-package\.ts can find it: .* lmdb and koffi, .* run `npm install --include=optional`/,
   )
 })

@@ -8,6 +8,10 @@ export const packagesFrom: string = import.meta.url ?? __filename
 
 const load = createRequire(packagesFrom)
 
+/** Installing the two by name is not enough after `--omit=optional`, because their binaries are optional packages too. */
+const IF_MISSING =
+  'a data directory needs the native packages lmdb and koffi, which are optional dependencies of Dure; run `npm install --include=optional`, or `npm install lmdb koffi` beside a bundle'
+
 /**
  * Loads a native addon from `node_modules` at run time. It uses `createRequire` so that bundlers, which cannot bundle
  * native code, do not see the import.
@@ -19,8 +23,8 @@ export function nativePackage(name: string): unknown {
     const [message] = (cause as Error).message.split('\n')
     throw new Error(
       message === `Cannot find module '${name}'`
-        ? `the package ${name} is not installed where ${packagesFrom} can find it: it contains native code, which bundlers leave out; run \`npm install ${name}\` there`
-        : `the package ${name} does not work on this system (${message}); reinstall the packages, including optional dependencies`,
+        ? `the package ${name} is not installed where ${packagesFrom} can find it: ${IF_MISSING}`
+        : `the package ${name} does not work on this system (${message}); reinstall the packages on this system with \`npm ci --include=optional\``,
       { cause },
     )
   }
