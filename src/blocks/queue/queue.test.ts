@@ -314,7 +314,7 @@ test('onError decides what happens to a failed job, and dead letters can be repl
 test('invalid arguments are rejected', () =>
   inVirtualTime(async (world) => {
     const { dure } = startWithSoon(world)
-    expect(() => dure.queue('Mails')).toThrow('the queue is called "Mails"')
+    expect(() => dure.queue('a/b')).toThrow('the queue is called "a/b"')
     await expect(dure.queue('m').add('a', { delay: 5 } as object)).rejects.toThrow('did you mean "delayMs"?')
     await expect(dure.queue('m').work(() => {}, { concurrency: 0 })).rejects.toThrow('concurrency is 0')
     const urlOnly = { onTrouble: 'https://hooks.example.com' } as object

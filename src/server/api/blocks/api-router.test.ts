@@ -12,7 +12,7 @@ test('a route calls the library', async () => {
 })
 
 test.for([
-  ['POST /v1/queues/Mails/pause', undefined, 400, 'the path is invalid: queue: use 1 to 63 characters'],
+  ['POST /v1/queues/2mails/pause', undefined, 400, 'the path is invalid: queue: use up to 63 of'],
   ['POST /v1/queues/mails/pause?key=a', undefined, 400, 'the known names are timeout_ms'],
   ['POST /v1/queues/mails/pause?timeout_ms=1&timeout_ms=2', undefined, 400, 'more than once'],
   ['POST /v1/queues/mails/pause', { key: 'a' }, 400, 'Unrecognized key'],
