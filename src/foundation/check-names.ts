@@ -32,6 +32,7 @@ export function checkNames<Given extends object>(
   given: Given,
   names: Names<Given>,
   misplaced?: Misplaced,
+  notSuggested?: readonly string[],
 ): void {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     refuse(
@@ -43,16 +44,19 @@ export function checkNames<Given extends object>(
   for (const name in given) {
     const advice = known[name]
     if (advice === true) continue
-    if (advice === undefined) checkUnknown(what, given, name, names, misplaced)
+    if (advice === undefined) checkUnknown(what, given, name, suggested(names, notSuggested), misplaced)
     else if (given[name] === undefined) refuse(`${name} is undefined in ${what}`, advice)
   }
 }
+
+const suggested = (names: object, except: readonly string[] = []): string[] =>
+  Object.keys(names).filter((name) => !except.includes(name))
 
 function checkUnknown(
   what: string,
   given: object,
   name: string,
-  names: object,
+  names: readonly string[],
   misplaced: Misplaced = {},
 ): void {
   const values = given as Readonly<Record<string, unknown>>
@@ -60,7 +64,7 @@ function checkUnknown(
   const found = `unknown property "${name}" in ${what}`
   const known = Object.hasOwn(misplaced, name) ? misplaced[name] : undefined
   if (typeof known === 'string') refuse(found, known)
-  const meant = known?.meant ?? similarName(name, Object.keys(names))
+  const meant = known?.meant ?? similarName(name, names)
   // Report the unknown property as a typo only if the correctly spelled option is not set too. If both are set, the
   // unknown one is probably the caller's own data.
   if (meant !== undefined && values[meant] === undefined) refuse(found, `did you mean "${meant}"?`)

@@ -15,6 +15,8 @@ export interface HandlerCall {
   readonly key: string | undefined
   /** The number of the attempt, starting at 1. */
   readonly attempt: number
+  /** The name of the job, if it has one. A batch has none. */
+  readonly jobName?: string
   /** The name of the step, for `step` and `undo`. */
   readonly step?: string
   /** The consumer group, for `event`. */

@@ -18,21 +18,35 @@ const DISTINCT_FAILURES = 5
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
+/** In a longer outage, the time between probes is this share of its duration so far. It also bounds the delay of the recovery. */
+const PROBE_SHARE = 0.2
+const PROBE_INTERVAL_MS_MAX = 5 * 60_000
+/** How often a worker looks again at the retries that are held back, if no probe is due earlier. */
+export const HELD_BACK_CHECK_MS = 5_000
+
+/** A job or an event that waits for a retry. */
+export interface Retry extends AttemptCounts {
+  /** Its own attempt limit, if it has one. */
+  readonly attempts?: number | undefined
+}
 
 /**
  * The circuit breaker of job and event handlers. While it is open, failures do not count toward the retry limit, and a
  * job's second and later retries are delayed, except for one trial run (probe) at a time. First attempts are not
- * delayed, because the failures may affect only one tenant. Only a success closes the breaker.
+ * delayed, because the failures may affect only one tenant. Only a success closes the breaker. A last attempt is
+ * never a probe: it waits until the breaker closes or `outageMs` has passed.
  *
  * This breaker counts distinct failing jobs, whereas the breaker of service calls measures a failure rate. With a rate,
  * the retries of one poison job would open the breaker, and an outage of a quiet queue would not.
  */
 export class CircuitBreaker {
   readonly #clock: Clock
+  readonly #attempts: number
   readonly #outageMs: number
   /** Ids of the jobs or events that failed most recently, the newest last. */
   #failed: string[] = []
   #isOpen = false
+  #openedAtMs = 0
   #probes = 0
   #probeAtMs = 0
 
@@ -45,6 +59,7 @@ export class CircuitBreaker {
     }: { readonly attempts: number; readonly outageMs?: number | undefined },
   ) {
     this.#clock = clock
+    this.#attempts = attempts
     this.#outageMs = attempts === 1 ? 0 : outageMs
   }
 
@@ -68,19 +83,27 @@ export class CircuitBreaker {
     this.#failed = [...this.#failed, id].slice(-WINDOW)
     if (this.#isOpen || new Set(this.#failed).size < DISTINCT_FAILURES) return
     this.#isOpen = true
+    this.#openedAtMs = this.#clock.monotonicMs()
     this.#probes = 0
     this.startProbe()
   }
 
   /**
-   * Whether this job's retry must wait until the open breaker chooses it as a probe (a trial run).
+   * Whether the open breaker delays this retry.
    *
-   * A first retry never waits, because a single failure may be unrelated to the outage. A job that has been failing for
-   * `outageMs` stops waiting too, and uses up its remaining attempts.
+   * A first retry waits only if it is the last attempt, because a single failure may be unrelated to the outage. A job
+   * that has been failing for `outageMs` stops waiting, and uses up its remaining attempts.
    */
-  holdsBack({ counted, spared = 0, failedAt }: AttemptCounts): boolean {
-    if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false
+  holdsBack(retry: Retry): boolean {
+    const { counted, spared = 0, failedAt } = retry
+    if (!this.#isOpen || failedAt === undefined) return false
+    if (counted + spared < 2 && this.canProbe(retry)) return false
     return this.#clock.wallMs() - failedAt < this.#outageMs
+  }
+
+  /** Whether this retry may serve as a probe: it is not a last attempt. */
+  canProbe({ counted, attempts = this.#attempts }: Retry): boolean {
+    return counted + 1 < attempts
   }
 
   /**
@@ -94,7 +117,11 @@ export class CircuitBreaker {
   }
 
   startProbe(): void {
-    const intervalMs = backoffMs(PROBE_BACKOFF, this.#probes++)
-    this.#probeAtMs = this.#clock.monotonicMs() + intervalMs
+    const nowMs = this.#clock.monotonicMs()
+    const intervalMs = Math.max(
+      backoffMs(PROBE_BACKOFF, this.#probes++),
+      PROBE_SHARE * (nowMs - this.#openedAtMs),
+    )
+    this.#probeAtMs = nowMs + Math.min(intervalMs, PROBE_INTERVAL_MS_MAX)
   }
 }

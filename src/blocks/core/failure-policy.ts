@@ -2,7 +2,6 @@ import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from './block-context.ts'
-import { hasCode } from './classify-error.ts'
 import { errorText } from './error-text.ts'
 import { callHook, logOf } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
@@ -109,6 +108,16 @@ export class FailurePolicy<Item> {
     return this.#options.attempts ?? DEFAULT_ATTEMPTS
   }
 
+  /** Returns the policy for a job, whose own options replace those of its worker. */
+  overriddenBy({
+    attempts,
+    backoffMs,
+  }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs'>): FailurePolicy<Item> {
+    if (attempts === undefined && backoffMs === undefined) return this
+    const own = { attempts: attempts ?? this.attempts, backoffMs: backoffMs ?? this.#options.backoffMs }
+    return new FailurePolicy(this.#context, this.#handler, { ...this.#options, ...own })
+  }
+
   /**
    * Calls `onError`, and returns the action that it requests. Defaults to a retry if `onError` throws or returns no
    * valid action.
@@ -125,9 +134,7 @@ export class FailurePolicy<Item> {
         return { [name]: delayMs } as RetryLater
     }
     if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
-    // A job whose data cannot be decoded (`corrupt`) is dead-lettered at once, because every retry would fail too.
-    // Events need no such rule: they are decoded before their handler is called.
-    return verdict === 'dead-letter' || (kind === 'job' && hasCode(error, 'corrupt')) ? 'fail' : 'retry'
+    return verdict === 'dead-letter' ? 'fail' : 'retry'
   }
 
   /**
@@ -146,8 +153,10 @@ export class FailurePolicy<Item> {
         isSnoozed: true,
       }
     }
-    const next = this.#countFailure(counts, recordFailure?.() ?? false)
-    if (next.counted >= this.attempts) return { action: 'fail', counts: next }
+    const isOutage = recordFailure?.() ?? false
+    // The handler knew that this was its last attempt, so it is not repeated even in an outage.
+    if (counts.counted >= this.attempts) return { action: 'fail', counts }
+    const next = this.#countFailure(counts, isOutage)
     const delayMs = requested === 'retry' ? this.#backoffMs(counts.counted) : requested.retryInMs
     return {
       action: 'retry',
@@ -192,7 +201,8 @@ export class FailurePolicy<Item> {
     const { counted, spared = 0, failedAt = nowMs } = counts
     if (!isOutage) return { counted, spared, failedAt }
     if (nowMs - failedAt < outageMs) return { counted: counted - 1, spared: spared + 1, failedAt }
-    return { counted: counted + spared, spared: 0, failedAt }
+    // The exempt failures count now, but they leave the last attempt.
+    return { counted: Math.min(counted + spared, this.attempts - 1), spared: 0, failedAt }
   }
 }
 

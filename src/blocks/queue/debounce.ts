@@ -1,6 +1,5 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
-import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -17,8 +16,10 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { findJob } from './find-job.ts'
 import { type JobContent, partRange, rowKey, type StoredJob } from './job-rows.ts'
+import { checkKey, storedKey } from './keys/long-keys.ts'
 
-const KEY_CHARACTERS_MAX = 256
+/** A longer debounce key is stored as its hash. */
+const STORED_KEY_CHARACTERS_MAX = 256
 /** The first line of a debounce row is a time or a generated job id. */
 const LINE_BYTES_MAX = 40
 const DEFAULT_MAX_FACTOR = 10
@@ -49,22 +50,12 @@ const debounceNames: Names<Debounce> = { key: true, delayMs: true, delayMsMax: t
 export function checkDebounce(debounce: Debounce): Debounce & { readonly delayMsMax: number } {
   checkNames('debounce', debounce, debounceNames, { maxWait: { meant: 'delayMsMax' } })
   const { key, delayMs, delayMsMax = DEFAULT_MAX_FACTOR * delayMs } = debounce
-  if (
-    typeof key !== 'string' ||
-    key === '' ||
-    key.length > KEY_CHARACTERS_MAX ||
-    !key.isWellFormed() ||
-    key.includes('\0')
-  )
-    refuseArgument(
-      `debounce.key is ${described(key)}`,
-      `use a string of 1 to ${KEY_CHARACTERS_MAX} characters`,
-    )
+  checkKey(key, 'debounce.key')
   checkDelay('debounce.delayMs', delayMs)
   checkDelay('debounce.delayMsMax', delayMsMax)
   if (delayMsMax < delayMs)
     refuseArgument(`debounce.delayMsMax is ${delayMsMax}`, `use at least delayMs, which is ${delayMs}`)
-  return { key, delayMs, delayMsMax }
+  return { key: storedKey(key, STORED_KEY_CHARACTERS_MAX), delayMs, delayMsMax }
 }
 
 /**
@@ -234,13 +225,13 @@ export async function readDebounced<Job extends StoredJob>(
 }
 
 /**
- * Reads up to `limit` debounce rows of a queue in one scan, without their data. Returns a function that gives the time to
+ * Reads the debounce rows of a queue in one scan, without their data. Returns a function that gives the time to
  * which later adds have postponed a job, or 0 if the job has started.
  */
 export async function readDueTimes(
-  store: KeyValueStore,
+  store: Pick<KeyValueStore, 'range'>,
   queue: string,
-  options: ReadOptions & { readonly limit: number | undefined },
+  options: ReadOptions | undefined,
 ): Promise<(id: string, debounce: NonNullable<JobContent['debounce']>) => number> {
   const lines = new Map<string, string | undefined>()
   for await (const row of store.range(partRange(queue, 'debounce'), {

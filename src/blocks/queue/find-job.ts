@@ -2,8 +2,9 @@ import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Stored, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { isEarlierJobId, type Location, locationInId } from './job-id.ts'
+import { displacedId, isEarlierJobId, type Location, locationInId, originOf } from './job-id.ts'
 import { possibleKeys } from './job-moves.ts'
 import { partRange, positionOf, rowKey } from './job-rows.ts'
 
@@ -13,7 +14,7 @@ export interface JobRows {
   readonly live: StoredRow | undefined
   readonly dead: StoredRow | undefined
   readonly end: StoredRow | undefined
-  readonly checkpoint: Stored
+  readonly checkpoint: Stored | undefined
   /** The outcome of an earlier job with the same id. */
   readonly earlierEnd?: StoredRow | undefined
   /** Whether the id is an idempotency key whose job has ended within the last day. */
@@ -61,11 +62,36 @@ export async function findJob(
       locatorVersion = used!.version
       continue
     }
+    if (stored.every(({ exists }) => !exists) && originOf(id) !== undefined)
+      return { ...rows, dead: await findDeadLetter(context, queue, id, options) }
     const mayBeUnindexed = locator === undefined ? isEarlierJobId(id) : !locator.hasEnded
     if (dead !== undefined || end !== undefined || !mayBeUnindexed || scans++ === 2) return rows
     if (scannedRowsMax === 0) return rows
     location = await scanFor(context, queue, id, { ...options, limit: scannedRowsMax })
   }
+}
+
+/** Reads a dead letter by its id, or by its displaced id, under which it is listed before its row is renamed. */
+export async function findDeadLetter(
+  { store }: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<StoredRow | undefined> {
+  const read = async (key: Uint8Array): Promise<StoredRow | undefined> => {
+    const { value, version } = await store.get(key, options)
+    return value && { key, value, version }
+  }
+  const own = await read(rowKey(queue, 'dead', id))
+  const origin = originOf(id)
+  if (own !== undefined || origin === undefined) return own
+  const scan = { ...options, valueBytesMax: 0, limit: origin.isWhole ? 1 : undefined }
+  for await (const row of store.range(prefixRange(rowKey(queue, 'dead', origin.start)), scan)) {
+    if (displacedId(text(row.key).split('\0').at(-1)!, row) !== id) continue
+    const found = await read(row.key)
+    return found?.version === row.version ? found : undefined
+  }
+  return undefined
 }
 
 export function decodeLocator({ value }: StoredRow): {

@@ -3,9 +3,10 @@ import type { KeyRange, KeyValueStore, StoredRow } from '../../ports/key-value/k
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { errorText } from '../core/error-text.ts'
 import type { Participant } from '../transaction/participant.ts'
+import type { JobOptions } from './job-options.ts'
 import { decodeOutcome, RESULT_LOST_WITH_WORKER } from './job-outcome.ts'
 import { DATA_BYTES_MAX, rowKey } from './job-rows.ts'
-import type { JobOptions, NewJob } from './new-jobs.ts'
+import type { NewJob } from './new-jobs.ts'
 
 // Job callbacks deliver the outcome of a job to the saga that added it. A job with a `callback` name leaves its outcome
 // in a row of that name, which does not expire. The saga deletes the row after reading it.

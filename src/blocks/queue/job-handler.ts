@@ -7,8 +7,10 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { type AfterError, type BackoffMs, checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
+import type { Closable } from '../core/graceful-close.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { Limiter } from '../limiter/limiter.ts'
+import { checkPositiveInteger } from './job-options.ts'
 import type { EncodedOutcome } from './job-outcome.ts'
 import type { StoredJob } from './job-rows.ts'
 import { foreignWorkOptions } from './option-advice.ts'
@@ -17,11 +19,17 @@ import { foreignWorkOptions } from './option-advice.ts'
 export interface Job<Data> extends Claim {
   /** The job's id. It is the same in every attempt, so it can serve as an idempotency key for external effects. */
   readonly id: string
+  /** The name that the job was added with, or else the name of its queue. */
+  readonly name: string
   readonly data: Data
   /** The key that the job was added with, if any. */
   readonly key?: string | undefined
   /** The number of this attempt, starting at 1. An attempt whose worker died counts too. */
   readonly attempt: number
+  /** Whether the job is dead-lettered if this attempt fails. A job that runs out of attempts has exactly one such attempt. */
+  readonly isLastAttempt: boolean
+  /** When the job was added or replayed, in milliseconds since 1970. */
+  readonly addedAtMs: number
   /** The latest progress that an earlier attempt reported, so that this one can resume from there. */
   readonly progress?: unknown
   /**
@@ -35,10 +43,16 @@ export interface Job<Data> extends Claim {
 
 export type JobHandler<Data, Result> = (job: Job<Data>) => Result | Promise<Result>
 
+/** A worker of a queue. It runs until it is closed. */
+export interface QueueWorker extends Closable {
+  /** Changes the worker's `concurrency`. If more handlers than that are running, they finish. */
+  setConcurrency(concurrency: number): void
+}
+
 export interface WorkOptions<Data = unknown> {
   /** Maximum number of jobs that run at a time (default 1). */
   readonly concurrency?: number
-  /** Maximum attempts before the job is dead-lettered (default 5). */
+  /** Maximum attempts before the job is dead-lettered (default 5), unless the job has its own limit. */
   readonly attempts?: number
   /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
   readonly backoffMs?: BackoffMs | undefined
@@ -55,7 +69,8 @@ export interface WorkOptions<Data = unknown> {
   /**
    * How long the circuit breaker protects a job, counted from the job's first failure (default one hour). The breaker
    * opens when several different jobs fail in a row. While it is open, failures do not count toward `attempts`, and
-   * retries are delayed. Setting this to 0, or `attempts` to 1, disables the breaker.
+   * retries are delayed. A last attempt waits until the breaker closes or this time has passed. Setting this to 0, or
+   * `attempts` to 1, disables the breaker.
    */
   readonly outageMs?: number
   /** Rate limit in jobs per second, shared by all workers that set it. */
@@ -86,7 +101,6 @@ const workNames: Names<Omit<WorkOptions, 'limiter' | 'cost'>> = {
   onError: true,
   onTrouble: true,
 }
-const CONCURRENCY_MAX = 10_000
 
 export function checkHandler(handler: unknown): void {
   if (typeof handler !== 'function')
@@ -120,10 +134,8 @@ export function checkWorkOptions<Data>(
 
 export function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
   const { concurrency = 1, attempts = 1, perSecond = 1 } = options
-  for (const [name, value] of Object.entries({ concurrency, attempts })) {
-    if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue
-    refuseArgument(`${name} is ${described(value)}`, `use an integer from 1 to ${CONCURRENCY_MAX}`)
-  }
+  checkPositiveInteger('concurrency', concurrency)
+  checkPositiveInteger('attempts', attempts)
   if (!(perSecond > 0 && perSecond < Number.POSITIVE_INFINITY)) {
     refuseArgument(`perSecond is ${described(perSecond)}`, 'use a number above 0')
   }

@@ -135,3 +135,10 @@ export function putLocator(queue: string, job: JobContent): Operation {
   const locator = { at: encodePosition(job), hash: job.group === undefined ? undefined : hashOf(job.group) }
   return { kind: 'put', key: rowKey(queue, 'used', job.id), value: utf8(JSON.stringify(locator)) }
 }
+
+/** Returns the operation that gives a unique key to a job. */
+export const putUnique = (queue: string, uniqueKey: string, id: string): Operation => ({
+  kind: 'put',
+  key: rowKey(queue, 'unique', uniqueKey),
+  value: utf8(id),
+})

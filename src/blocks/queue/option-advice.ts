@@ -4,9 +4,9 @@ type Advice = Readonly<Record<string, string>>
 const advising = (advice: string, ...names: readonly string[]): Advice =>
   Object.fromEntries(names.map((name) => [name, advice]))
 
-const retries: Advice = {
+const retries = (call: string): Advice => ({
   ...advising(
-    'pass "attempts" to queue.work',
+    `pass "attempts" to ${call}`,
     'attempts',
     'maxAttempts',
     'retryLimit',
@@ -14,16 +14,25 @@ const retries: Advice = {
     'retry',
     'maxRetries',
   ),
-  ...advising('pass "backoffMs" to queue.work', 'backoff', 'retryDelay', 'retryBackoff'),
+  ...advising(`pass "backoffMs" to ${call}`, 'backoff', 'retryDelay', 'retryBackoff'),
+})
+
+const retention: Advice = {
+  ...advising('pass "keepMs" to dure.queue', 'removeOnComplete', 'deleteAfterSeconds'),
+  ...advising('pass "keepFailedMs" to dure.queue', 'removeOnFail'),
 }
 
 export const foreignAddOptions: Advice = {
-  ...retries,
+  ...retries('queue.add, or to queue.work for all jobs'),
+  ...retention,
   ...advising('use "runAt" or "delayMs"', 'startAfter', 'scheduledAt', 'processAt'),
   ...advising(
-    'use "idempotencyKey", which is also the id of the job',
+    'use "uniqueKey" for one pending job per key, or "idempotencyKey" to choose the id and drop duplicates for a day after the job',
     'jobId',
     'id',
+  ),
+  ...advising(
+    'use "uniqueKey" for one pending job per key, or "debounce" to replace the data of a waiting job',
     'jobKey',
     'singletonKey',
     'deduplication',
@@ -32,20 +41,21 @@ export const foreignAddOptions: Advice = {
   ...advising('use queue.schedules or dure.schedule', 'repeat', 'cron'),
   ...advising('use "key"', 'group', 'groupId', 'queueName'),
   ...advising('pass "timeoutMs" to queue.work', 'expireInSeconds'),
-  ...advising('pass "keepMs" to dure.queue', 'removeOnComplete', 'deleteAfterSeconds'),
 }
 
 export const foreignWorkOptions: Advice = {
-  ...retries,
+  ...retries('queue.work'),
   ...advising('use "concurrency"', 'teamSize', 'teamConcurrency', 'localConcurrency', 'concurrentJobs'),
   ...advising('use queue.workMany', 'batchSize', 'batch'),
-  ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs'),
+  ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs', 'keepFailedMs'),
+  ...retention,
   ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'limiter', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
 }
 
 export const foreignQueueOptions: Advice = {
-  ...retries,
+  ...retries('queue.work'),
   ...advising('pass it to queue.work', 'concurrency', 'perSecond', 'outageMs', 'onError', 'onTrouble'),
+  ...retention,
   ...advising('pass the options to each queue.add', 'defaultJobOptions'),
 }

@@ -5,10 +5,11 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
+import { type JobOptions, jobNames, jobOptionsOf } from './job-options.ts'
 import type { KeyOptions } from './keys/key-limits.ts'
-import { type JobOptions, jobNames, jobOptionsOf } from './new-jobs.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 
 export interface QueueOptions<Data> extends KeyOptions<Data> {
@@ -19,39 +20,95 @@ export interface QueueOptions<Data> extends KeyOptions<Data> {
    * not stored, which saves a write per job, and `result()` throws.
    */
   readonly keepMs?: number | undefined
+  /** How long a job that fails permanently stays a dead letter. By default it stays until it is replayed or discarded. */
+  readonly keepFailedMs?: number | undefined
 }
 
 export interface AddOptions extends JobOptions, CallOptions {}
 
-export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey' | 'debounce'> {
-  /** Returns the idempotency key of each job. */
-  readonly idempotencyKey?: (data: Data) => string
+/** A function of a job's data that returns one of its options, or undefined for the default. */
+type PerJob<Data, Name extends keyof JobOptions> = (data: Data) => JobOptions[Name]
+
+/** A string as `uniqueKey` is refused only at run time, so that programs which spread `JobOptions` here still compile. */
+type JobOptionsOfMany<Data> = {
+  readonly [Name in keyof JobOptions]?:
+    | PerJob<Data, Name>
+    | (Name extends 'idempotencyKey' | 'debounce' ? never : JobOptions[Name])
 }
 
+/** The options of `add`. Each option of a job may be a function of its data, and those that deduplicate must be. */
+export interface AddManyOptions<Data> extends JobOptionsOfMany<Data>, CallOptions {}
+
 const addNames = { ...jobNames, ...callNames, tx: true } as const
+const RECENT_NAMES = ['name', 'attempts', 'backoffMs', 'uniqueKey']
 
 export function checkQueueOptions<Data>(context: BlockContext, options: QueueOptions<Data>): void {
   checkOptionNames(context, options, {
     call: 'dure.queue',
-    names: { schema: true, key: true, perKey: true, keepMs: true },
+    names: { schema: true, key: true, perKey: true, keepMs: true, keepFailedMs: true },
     foreign: foreignQueueOptions,
   })
-  const { keepMs } = options
-  if (keepMs !== undefined && !(Number.isFinite(keepMs) && keepMs >= 0 && keepMs <= limits.ttlMsMax))
-    refuseArgument(`keepMs is ${described(keepMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
+  for (const name of ['keepMs', 'keepFailedMs'] as const) {
+    const value = options[name]
+    if (value !== undefined && !(Number.isFinite(value) && value >= 0 && value <= limits.ttlMsMax))
+      refuseArgument(`${name} is ${described(value)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
+  }
 }
 
-/** Splits the options of `add` or `addMany` into the transaction, those of the call, and those of the job. */
-export function parseAddOptions<Key>(
+/** Checks the option names of a call that adds jobs. `names` lists those that the call accepts. */
+export function checkAddNames(context: BlockContext, call: string, options: object, names: object): void {
+  checkOptionNames(context, options, { call, names, foreign: foreignAddOptions, recent: RECENT_NAMES })
+}
+
+/** Validates the options of `add` or `addMany` that do not belong to a job, and returns them. */
+export function parseAddOptions(
   context: BlockContext,
   call: string,
-  options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
-): Partial<JoinOptions> & {
-  readonly call: CallOptions
-  readonly rest: ReturnType<typeof jobOptionsOf<Key>>
-} {
-  checkOptionNames(context, options, { call, names: addNames, foreign: foreignAddOptions })
+  options: CallOptions & Partial<JoinOptions>,
+): Partial<JoinOptions> & { readonly call: CallOptions } {
+  checkAddNames(context, call, options, addNames)
   const { tx, signal, timeoutMs } = options
   validateCallOptions({ signal, timeoutMs })
-  return { tx, call: { signal, timeoutMs }, rest: jobOptionsOf(options) }
+  return { tx, call: { signal, timeoutMs } }
+}
+
+/** Warns of `add(name, data)`, the order of arguments in BullMQ, which would store the name as the data. */
+export function warnOfNameAsData(
+  context: BlockContext,
+  queue: string,
+  data: unknown,
+  options: unknown,
+): void {
+  if (typeof data !== 'string' || typeof options !== 'object' || options === null) return
+  if (Object.keys(options).every((name) => Object.hasOwn(addNames, name))) return
+  const where = `queue ${queue}`
+  logOf(context).warnOnce(
+    { event: 'unknown-option', where },
+    `${where}: add stores its first argument, ${described(data)}, as the job's data, and takes the second for options. To name a job, call add(data, { name })`,
+    `name-as-data ${where}`,
+  )
+}
+
+/** Returns the function that computes the options of each job of `addMany`. */
+export function optionsOfEach<Data>(options: AddManyOptions<Data>): (data: Data) => JobOptions {
+  const shared: Record<string, unknown> = {}
+  const computed: [name: string, (data: Data) => unknown][] = []
+  for (const name of Object.keys(jobNames) as (keyof JobOptions)[]) {
+    const value: unknown = options[name]
+    if (value === undefined) continue
+    if (typeof value === 'function') computed.push([name, value as (data: Data) => unknown])
+    else if (name !== 'idempotencyKey' && name !== 'uniqueKey' && name !== 'debounce') shared[name] = value
+    else
+      refuseArgument(
+        `${name} of addMany must be a function that returns the value for each job; got ${described(value)}`,
+        'a single value would merge all jobs into one',
+      )
+  }
+  const common = jobOptionsOf(shared)
+  if (computed.length === 0) return () => common
+  return (data) => {
+    const own: Record<string, unknown> = { ...common }
+    for (const [name, compute] of computed) own[name] = compute(data)
+    return jobOptionsOf(own)
+  }
 }

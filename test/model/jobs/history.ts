@@ -1,6 +1,6 @@
 import type { JobState } from '../../../src/blocks/queue/handle/job-state.ts'
 import type { JobCounts } from '../../../src/blocks/queue/job-counts.ts'
-import type { JobOptions } from '../../../src/blocks/queue/new-jobs.ts'
+import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import type { Attempt, Reply, Work } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
 import type { JobBehaviour, Setup } from './generator.ts'

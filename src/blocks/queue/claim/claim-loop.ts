@@ -49,6 +49,8 @@ interface ClaimLoopOptions
   /** The runner's attempt limit (none by default). A job that another crash would take over it is a suspect. */
   readonly attempts?: number
   readonly outageMs?: number | undefined
+  /** Whether the runner can afford a probe of the circuit breaker now. */
+  readonly mayProbe?: () => boolean
 }
 
 /** Claims the jobs of a queue for free concurrency slots, and passes them to a runner. */
@@ -79,6 +81,8 @@ export class ClaimLoop {
   readonly #scope = new AsyncResource('dure-worker')
   /** Resolves once the code that awaits the latest `add` has continued. The added job starts only after that. */
   #callerResumed: Promise<void> | undefined
+  readonly #slotsPerCall: number
+  #concurrency: number
   #isProbing = false
   #holds = 0
   readonly #occupants = new Set<ClaimedJob>()
@@ -97,12 +101,9 @@ export class ClaimLoop {
     const reporting = { where, parent: this.background, onTrouble }
     this.completer = new JobCompleter(context, reporting)
     this.#resuming = new BackgroundTask(context, { ...reporting, action: 'resume recovered jobs' })
-    // A batch that is filling does not count towards the concurrency.
-    const calls = concurrency + (batches?.waitMs ? 1 : 0)
-    this.#slots = new ConcurrencySlots(
-      calls * (batches?.size ?? 1),
-      () => this.#holds > 0 || batches?.free === 0,
-    )
+    this.#concurrency = concurrency
+    this.#slotsPerCall = batches?.size ?? 1
+    this.#slots = new ConcurrencySlots(this.#slotCount, () => this.#holds > 0 || batches?.free === 0)
     this.#claimer = new JobClaimer({
       ...options,
       context,
@@ -111,7 +112,7 @@ export class ClaimLoop {
       breaker: this.breaker,
       slots: this.#slots,
       start: (job) => this.#track(this.#start(job)),
-      mayProbe: () => !this.#isProbing && this.breaker.probeInMs === 0,
+      mayProbe: () => !this.#isProbing && this.breaker.probeInMs === 0 && options.mayProbe?.() !== false,
       onMalformed: (rows) => runner.onMalformed(rows),
     })
     this.#looping = this.background.loop(this.closing, () => this.#claim())
@@ -129,7 +130,18 @@ export class ClaimLoop {
 
   /** Whether each slot has a job. Slots that are reserved for a claim in flight do not count. */
   get isFull(): boolean {
-    return this.#occupants.size >= this.#options.concurrency
+    return this.#occupants.size >= this.#concurrency
+  }
+
+  /** Changes the concurrency. Handlers that run above a lower limit continue. */
+  setConcurrency(concurrency: number): void {
+    this.#concurrency = concurrency
+    this.#slots.resize(this.#slotCount)
+  }
+
+  /** A batch that is filling does not count towards the concurrency. */
+  get #slotCount(): number {
+    return (this.#concurrency + (this.#options.batches?.waitMs ? 1 : 0)) * this.#slotsPerCall
   }
 
   /** Claims no further jobs until the result is disposed. */
@@ -241,7 +253,7 @@ export class ClaimLoop {
   /** Runs a job whose last worker died, apart from other jobs that may have been the cause. */
   async #recover(found: ClaimedJob, slot: Slot): Promise<void> {
     const { queue } = this.#options
-    using _turn = isSuspect(found, this.#attempts)
+    using _turn = isSuspect(found, found.attempts ?? this.#attempts)
       ? await awaitTurn(this.#context.runtime, found, this.closing)
       : undefined
     if (this.closing.aborted) {

@@ -1,7 +1,7 @@
 import { compareBytes, prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyRange, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
 import {
   decodeJobOrError,
   encodePosition,
@@ -191,8 +191,9 @@ export class JobScanner {
         job.by === undefined &&
         this.#breaker?.holdsBack({ ...job, counted: job.begun })
       ) {
-        if (result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe))
-          result.probe = job
+        const isBetter = result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe)
+        if (isBetter && this.#breaker.canProbe({ ...job, counted: job.begun })) result.probe = job
+        result.rescanInMs = Math.min(result.rescanInMs, HELD_BACK_CHECK_MS)
         if (job.priority !== priority && job.priority !== heldBackPriority)
           this.#heads.set(job.priority, this.#recentKey(job.priority))
         heldBackPriority = job.priority

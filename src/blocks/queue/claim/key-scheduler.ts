@@ -192,8 +192,9 @@ export class KeyScheduler {
     let probe: StoredJob | undefined
     return (job) => {
       if (holdsBack?.(job)) return true
-      if (!breaker.holdsBack({ ...job, counted: job.begun })) return false
-      if (mayProbe()) probe ??= job
+      const retry = { ...job, counted: job.begun }
+      if (!breaker.holdsBack(retry)) return false
+      if (mayProbe() && breaker.canProbe(retry)) probe ??= job
       return job !== probe
     }
   }

@@ -3,7 +3,7 @@ import { logOf } from '../../core/monitor.ts'
 import { postponedUntil, readDebounced, startDebounced } from '../debounce.ts'
 import { postpone } from '../job-moves.ts'
 import { completionOperations, expiredOutcome } from '../job-outcome.ts'
-import { isExpired, type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
+import { describeJob, isExpired, logFieldsOf, type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { Completion } from './job-completer.ts'
 import type { Requeue } from './job-recovery.ts'
@@ -32,10 +32,10 @@ export async function dismissalOf(ref: QueueRef, job: StoredJob): Promise<Requeu
 
 export function expiryOf(ref: QueueRef, job: StoredJob): Completion {
   const where = `queue ${ref.queue}`
-  const message = `${where}: job ${job.id} expired before its first attempt`
+  const message = `${where}: ${describeJob(job)} expired before its first attempt`
   return {
     operations: completionOperations(ref, job, expiredOutcome()),
-    report: () => logOf(ref.context).warn({ event: 'job-expired', where, job: job.id }, message),
+    report: () => logOf(ref.context).warn({ event: 'job-expired', where, ...logFieldsOf(job) }, message),
   }
 }
 
@@ -68,14 +68,21 @@ export async function prepareJob(
 /** The error of a job that was claimed with no attempt left. That claim is not an attempt. */
 export class AttemptsUsed extends Error {}
 
+/**
+ * Whether a claimed job has lost its last attempt with its worker. If the limit was lowered after a normal failure, the job
+ * is over it too, but has yet to run an attempt that it knows to be its last.
+ */
+export const isExhausted = ({ begun, isLost, attempts }: ClaimedJob, workerAttempts: number): boolean =>
+  isLost === true && begun > (attempts ?? workerAttempts)
+
 /** Throws if a claimed job has already used all its attempts. The job is then dead-lettered with that error. */
-export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempts: number): void {
-  if (begun <= attempts) return
-  const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
-  // The last attempt failed normally, and a retry was scheduled. So the job is over the limit only because `attempts`
-  // has been lowered since then.
-  if (!isLost) throw new AttemptsUsed(`${used}; the last one failed with: ${errors?.[1]}`)
+export function refuseIfExhausted(job: ClaimedJob, workerAttempts: number): void {
+  if (!isExhausted(job, workerAttempts)) return
+  const used = `the job has used its ${job.begun - 1} attempt${job.begun === 2 ? '' : 's'}`
   throw new AttemptsUsed(
     `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,
   )
 }
+
+export const isLastAttempt = ({ begun, attempts }: ClaimedJob, workerAttempts: number): boolean =>
+  begun >= (attempts ?? workerAttempts)

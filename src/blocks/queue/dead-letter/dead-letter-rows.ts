@@ -1,18 +1,13 @@
 import { compareBytes, concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { type ErrorDetails, errorDetails } from '../../../foundation/error-details.ts'
-import type {
-  Comparison,
-  Operation,
-  RangeOptions,
-  StoredRow,
-} from '../../../ports/key-value/key-value-store.ts'
+import type { Operation, RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { debounceKey } from '../debounce.ts'
-import { identityOf } from '../job-id.ts'
+import { displacedId, identityOf } from '../job-id.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
 import {
   DATA_BYTES_MAX,
@@ -24,7 +19,6 @@ import {
   rowKey,
   type StoredJob,
 } from '../job-rows.ts'
-import { hashOf } from '../keys/group-rows.ts'
 
 /** Maximum number of dead letters read per page. A page also ends when it reaches `PAGE_BYTES`. */
 const PAGE_ROWS = 256
@@ -43,12 +37,14 @@ export interface DeadLetterMetadata extends JobMetadata {
 type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data'>
 
 export function deadLetterOf(
-  queue: string,
+  ref: QueueRef,
   job: FailedJob,
   failedAt: number,
   details: ErrorDetails,
 ): Operation[] {
   const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group, failures, keepMs } = job
+  const { queue } = ref
+  const ttlMs = letterTtlMs(ref, job)
   const metadata: DeadLetterMetadata = {
     id,
     addedAt,
@@ -65,27 +61,39 @@ export function deadLetterOf(
     identity: identityOf(job),
     addedIn: job.addedIn,
     debounce: job.debounce && { key: job.debounce.key, latestAt: 0 },
+    name: job.name,
+    attempts: job.attempts,
+    backoffMs: job.backoffMs,
+    uniqueKey: job.uniqueKey,
+    keepFailedMs: ttlMs,
   }
-  const letter = putLetter(queue, metadata, job.data)
+  const letter = putLetter(queue, metadata, job.data, failedAt)
   if (job.debounce === undefined) return [letter]
-  return [letter, { kind: 'put', key: debounceKey(queue, job.debounce.key, 'dead'), value: utf8(id) }]
+  return [letter, { kind: 'put', key: debounceKey(queue, job.debounce.key, 'dead'), value: utf8(id), ttlMs }]
 }
 
-const putLetter = (queue: string, metadata: DeadLetterMetadata, data: Uint8Array): Operation => ({
-  kind: 'put',
-  key: rowKey(queue, 'dead', metadata.id),
-  value: concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data]),
-})
+/** The `keepFailedMs` that applies to a job, as a time to live. A process without that option follows the job's producer. */
+export function letterTtlMs({ keepFailedMs }: QueueRef, job: JobMetadata): number | undefined {
+  const keepMs = keepFailedMs ?? job.keepFailedMs
+  return keepMs === undefined ? undefined : toTtlMs(keepMs)
+}
 
-/** The new id of a dead letter whose idempotency key now names a later job. */
-export function displacedId(id: string, { version }: Comparison): string {
-  const suffix = `~${hashOf(`${id} ${version}`)}`
-  return id.slice(0, limits.idempotencyKeyCharactersMax - suffix.length).toWellFormed() + suffix
+const toTtlMs = (durationMs: number): number =>
+  Math.min(Math.max(Math.ceil(durationMs), limits.ttlMsMin), limits.ttlMsMax)
+
+function putLetter(queue: string, metadata: DeadLetterMetadata, data: Uint8Array, nowMs: number): Operation {
+  const { id, failedAt, keepFailedMs } = metadata
+  return {
+    kind: 'put',
+    key: rowKey(queue, 'dead', id),
+    value: concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data]),
+    ttlMs: keepFailedMs === undefined ? undefined : toTtlMs(failedAt - nowMs + keepFailedMs),
+  }
 }
 
 /** Makes room for the dead letter of a claimed job, by renaming that of an earlier job with its idempotency key. */
 export async function displaceDeadLetter(
-  { store }: BlockContext,
+  { store, runtime }: BlockContext,
   queue: string,
   job: StoredJob,
 ): Promise<void> {
@@ -99,7 +107,7 @@ export async function displaceDeadLetter(
     comparisons: [letter, { key: job.key, version: job.version }],
     operations: [
       { kind: 'delete', key },
-      putLetter(queue, { ...metadata, id: displacedId(job.id, letter) }, data),
+      putLetter(queue, { ...metadata, id: displacedId(job.id, letter) }, data, runtime.clock.wallMs()),
     ],
   })
 }
@@ -119,7 +127,7 @@ export async function deadLetterMalformed(
     const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
     const operations = [
       ...completionOperations(ref, { key: row.key, id, priority: 0 }, failureOf(message, details)),
-      ...deadLetterOf(queue, job, nowMs, details),
+      ...deadLetterOf(ref, job, nowMs, details),
     ]
     const comparisons = [{ key: row.key, version: row.version }]
     if (!(await context.store.commit({ comparisons, operations })).committed) continue

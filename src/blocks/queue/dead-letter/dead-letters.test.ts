@@ -15,7 +15,12 @@ async function withDeadLetters(count: number, dataBytes = 0) {
   const putLetter = (n: number) => {
     const data = Buffer.from(JSON.stringify('x'.repeat(dataBytes)))
     const job = { id: idOf(n), addedAt: 1, begun: 1, priority: 0, data, group: n % 2 ? 'odd' : undefined }
-    return store.commit({ operations: deadLetterOf('q', job, 2, { name: 'Error', message: 'no' }) })
+    return store.commit({
+      operations: deadLetterOf({ context: {} as never, queue: 'q' }, job, 2, {
+        name: 'Error',
+        message: 'no',
+      }),
+    })
   }
   for (let n = 0; n < count; n++) await putLetter(n)
   const dure = new Dure(store)

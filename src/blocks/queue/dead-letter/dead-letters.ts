@@ -9,12 +9,14 @@ import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.
 import { type DeadLetterMetadata, decodeLetter, pagesOf } from './dead-letter-rows.ts'
 import { resolveDeadLetter } from './resolve-dead-letters.ts'
 
-/** A job that has failed permanently. It is kept until it is replayed or discarded. */
+/** A job that has failed permanently. It is kept until it is replayed or discarded, or for the queue's `keepFailedMs`. */
 export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   /** When the job was enqueued, in milliseconds since 1970. */
   readonly addedAtMs: number
   /** The job's key, if it has one. */
   readonly key?: string
+  /** The job's name, if it has one. */
+  readonly name?: string
 }
 
 /** Selects a page of dead letters, which are sorted by id. */
@@ -52,13 +54,14 @@ function letterOf<Data>(
   context: BlockContext,
   queue: string,
   row: StoredRow,
-  { id, errors = ['', ''], begun, details, group, addedAt, failedAt }: DeadLetterMetadata,
+  { id, errors = ['', ''], begun, details, group, name, addedAt, failedAt }: DeadLetterMetadata,
   data: Data,
 ): DeadLetter<Data> {
   return {
     id,
     data,
     ...(group !== undefined && { key: group }),
+    ...(name !== undefined && { name }),
     attempts: begun,
     firstError: errors[0],
     error: errors[1],

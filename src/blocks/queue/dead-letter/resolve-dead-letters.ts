@@ -1,4 +1,5 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -12,12 +13,12 @@ import { checkOptionNames } from '../../core/check-option-names.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
-import { isOfEarlierJob } from '../find-job.ts'
-import { identityOf, nextMoment } from '../job-id.ts'
-import { enqueue, putLocator } from '../job-moves.ts'
+import { findJob, isOfEarlierJob } from '../find-job.ts'
+import { displacedId, identityOf, nextMoment } from '../job-id.ts'
+import { enqueue, putLocator, putUnique } from '../job-moves.ts'
 import { rowKey } from '../job-rows.ts'
 import { refuseFilters } from '../refuse-filters.ts'
-import { decodeLetter, displacedId, pagesOf } from './dead-letter-rows.ts'
+import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
 
 /** Dead letters are read again in batches of this size, to bound the memory for their data. */
 const LETTERS_PER_READ = 32
@@ -30,6 +31,8 @@ interface Resolution {
   readonly action: Action
   readonly call: CallOptions | undefined
   readonly onResolved?: (row: StoredRow) => void
+  /** Called for a dead letter that cannot be replayed now. By default the reason is logged. */
+  readonly onRefused?: (error: DureError) => void
 }
 
 /** The part of a commit that replays or discards one dead letter. */
@@ -40,6 +43,8 @@ interface Change {
   readonly operations: readonly Operation[]
   /** The id of a debounced job that is discarded instead of replayed, because a job with newer data has started. */
   readonly superseded?: string
+  /** The unique key that the replayed job takes. */
+  readonly uniqueKey?: string | undefined
 }
 
 /** Replays or discards all dead letters, many per commit, and returns how many. */
@@ -96,22 +101,35 @@ export async function resolveInOrder(
   return count
 }
 
-/** Replays or discards one dead letter. Returns false if its row has changed since it was read, or it is superseded. */
-export const resolveDeadLetter = async (
+/**
+ * Replays or discards one dead letter. Returns false if its row has changed since it was read, or it is superseded.
+ * Throws `not-unique` if a pending job has its unique key.
+ */
+export async function resolveDeadLetter(
   context: BlockContext,
   queue: string,
   row: StoredRow,
   action: Action,
   call?: CallOptions,
-): Promise<boolean> => (await resolveRows({ context, queue, action, call }, [row])) === 1
+): Promise<boolean> {
+  const onRefused = (error: DureError): never => {
+    throw error
+  }
+  return (await resolveRows({ context, queue, action, call, onRefused }, [row])) === 1
+}
 
 async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): Promise<number> {
   const { context, queue, call } = resolution
   const where = `queue ${queue}`
-  const plan = (some: readonly StoredRow[]) => Promise.all(some.map((row) => changeOf(resolution, row)))
+  const { onRefused = (error) => warnOfRefusal(resolution, error) } = resolution
+  const plan = async (some: readonly StoredRow[]): Promise<Change[]> => {
+    const changes = await Promise.all(some.map((row) => changeOf(resolution, row)))
+    for (const change of changes) if (change instanceof DureError) onRefused(change)
+    return changes.filter((change): change is Change => !(change instanceof DureError))
+  }
   let count = 0
   for (let left = await plan(rows); left.length > 0; ) {
-    const batch = left.splice(0, countThatFits(left))
+    const batch = left.splice(0, Math.min(countThatFits(left), countWithDistinctKeys(left)))
     const comparisons = batch.flatMap(({ row: { key, version }, comparisons }) => [
       { key, version },
       ...comparisons,
@@ -139,6 +157,20 @@ async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): 
   return count
 }
 
+function warnOfRefusal({ context, queue }: Resolution, error: DureError): void {
+  const where = `queue ${queue}`
+  logOf(context).warn({ event: 'job-not-replayed', where }, `${where}: ${error.message}`)
+}
+
+/** Two dead letters with the same unique key cannot share a commit. The commit of the second fails, and is planned again. */
+function countWithDistinctKeys(changes: readonly Change[]): number {
+  const seen = new Set<string>()
+  const end = changes.findIndex(
+    ({ uniqueKey }) => uniqueKey !== undefined && seen.size === seen.add(uniqueKey).size,
+  )
+  return end === -1 ? changes.length : end
+}
+
 /** Reads those of the dead letters that no other caller has replayed or discarded. */
 async function readUnchanged(
   { context, call }: Resolution,
@@ -154,10 +186,13 @@ async function readUnchanged(
   )
 }
 
-async function changeOf({ context, queue, action, call }: Resolution, row: StoredRow): Promise<Change> {
+async function changeOf(
+  { context, queue, action, call }: Resolution,
+  row: StoredRow,
+): Promise<Change | DureError> {
   const { store, runtime } = context
   const { metadata, data } = decodeLetter(row)
-  const { errors = ['', ''], debounce } = metadata
+  const { errors = ['', ''], debounce, uniqueKey } = metadata
   let { id } = metadata
   // Taken before the first read, so that concurrent calls enqueue in the order of the calls.
   const { atMs, order } = nextMoment(runtime)
@@ -171,13 +206,33 @@ async function changeOf({ context, queue, action, call }: Resolution, row: Store
     comparisons.push({ key, version })
     operations.push({ kind: 'delete', key })
   }
-  if (action === 'discard') return { row, comparisons, operations }
-  if (debounce !== undefined) operations.push(putStarted(queue, debounce.key, { id, data }))
   if (metadata.isOnce) {
     const key = rowKey(queue, 'used', id)
     const [used, end] = await getMany(store, [key, rowKey(queue, 'end', id)], call)
     if (isOfEarlierJob(row, used, end)) id = displacedId(id, row)
-    else comparisons.push({ key, version: used!.version })
+    else {
+      comparisons.push({ key, version: used!.version })
+      if (action === 'discard') operations.push({ kind: 'delete', key })
+    }
+  }
+  if (action === 'discard') return { row, comparisons, operations }
+  if (debounce !== undefined) operations.push(putStarted(queue, debounce.key, { id, data }))
+  if (uniqueKey !== undefined) {
+    const take = putUnique(queue, uniqueKey, id)
+    const { value, version } = await store.get(take.key, call)
+    const owner = value && text(value)
+    // If the owner is this job, another caller has replayed it, and the commit fails.
+    if (
+      owner !== undefined &&
+      owner !== id &&
+      (await findJob(context, queue, owner, call)).live !== undefined
+    )
+      return new DureError(
+        'not-unique',
+        `the dead letter ${id} was not replayed, because the pending job ${owner} has its unique key ${JSON.stringify(uniqueKey)}: replay it when that job has ended, or discard it`,
+      )
+    comparisons.push({ key: take.key, version })
+    operations.push(take)
   }
   const kept = { ...metadata, failedAt: undefined, details: undefined, trace: undefined }
   const job = { ...kept, id, dueAt: atMs, order, addedAt: atMs, begun: 0, isMoved: true, errors, data }
@@ -187,5 +242,5 @@ async function changeOf({ context, queue, action, call }: Resolution, row: Store
   )
   for (const kind of ['end', 'checkpoint'] as const)
     operations.push({ kind: 'delete', key: rowKey(queue, kind, id) })
-  return { row, comparisons, operations }
+  return { row, comparisons, operations, uniqueKey }
 }

@@ -43,7 +43,10 @@ export const hasEnded = (phase: JobPhase): boolean => JOB_PHASES.indexOf(phase) 
 export interface JobState<Data = unknown, Result = unknown> {
   readonly id: string
   readonly state: JobPhase
+  readonly name?: string
   readonly key?: string
+  /** The job's unique key, or the hash of one that has over 128 characters. Kept as long as `data`. */
+  readonly uniqueKey?: string
   /** The job's data. It is kept until the job ends, and for as long as the job is a dead letter. */
   readonly data?: Data
   readonly priority?: number
@@ -107,8 +110,8 @@ export async function stateOf<Data, Result>(
       : end && endState(reader, id, end)
   if (state === undefined) return undefined
   const ended = dead && end ? endState(reader, id, end) : state
-  const progress: unknown = checkpoint.value ? JSON.parse(text(checkpoint.value)) : ended.progress
-  const fields = Object.entries({ ...state, progress }).filter(([, value]) => value !== undefined)
+  const progress: unknown = checkpoint?.value ? JSON.parse(text(checkpoint.value)) : ended.progress
+  const fields = Object.entries({ ...state, id, progress }).filter(([, value]) => value !== undefined)
   return Object.fromEntries(fields) as unknown as JobState<Data, Result>
 }
 
@@ -181,7 +184,9 @@ async function commonState<Data>(
   } = job
   return {
     id,
+    name: job.name,
     key,
+    uniqueKey: job.uniqueKey,
     data: await readDeadLetterData(data, read),
     attempts,
     failures,
@@ -193,11 +198,12 @@ async function commonState<Data>(
 }
 
 function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): JobState<never> {
-  const { result, error, lost, details, ended, job, progress } = decodeOutcome(queue, id, row.value)
+  const { result, error, lost, details, ended, job, name, progress } = decodeOutcome(queue, id, row.value)
   const [addedAtMs, endedAtMs, attempts = 0, key, failures] = job ?? []
   return {
     id,
     state: ended ?? (error === undefined ? 'done' : 'failed'),
+    name,
     key: key ?? undefined,
     attempts,
     failures: failures ?? [],

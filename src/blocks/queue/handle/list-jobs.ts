@@ -10,6 +10,8 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { isOfEarlierJob } from '../find-job.ts'
+import { displacedId } from '../job-id.ts'
+import { checkJobName } from '../job-options.ts'
 import {
   encodePosition,
   isDue,
@@ -39,6 +41,7 @@ const BYTES_PER_COST = 500
 export interface ListJobsOptions extends CallOptions {
   /** By default, jobs in all states are listed. */
   readonly state?: JobPhase | undefined
+  readonly name?: string | undefined
   readonly key?: string | undefined
   readonly limit?: number | undefined
   /** Continues after the job with this `cursor`. */
@@ -49,7 +52,14 @@ export interface ListedJob<Data = unknown, Result = unknown> extends JobState<Da
   readonly cursor: string
 }
 
-const listNames: Names<ListJobsOptions> = { state: true, key: true, limit: true, after: true, ...callNames }
+const listNames: Names<ListJobsOptions> = {
+  state: true,
+  name: true,
+  key: true,
+  limit: true,
+  after: true,
+  ...callNames,
+}
 
 /**
  * The kinds of job rows in the order in which they are listed, each with the job states that such a row can represent.
@@ -131,19 +141,22 @@ interface ScanStep<Data, Result> {
 
 async function* scanJobs<Data, Result>(
   reader: QueueReader<Data>,
-  { state: selected, key, after, signal, timeoutMs }: ScanOptions,
+  { state: selected, name, key, after, signal, timeoutMs }: ScanOptions,
 ): AsyncGenerator<ScanStep<Data, Result>, void> {
   const { context, queue } = reader
   const { clock } = context.runtime
   const state = selected === 'dead' ? 'failed' : selected
   const group = keyOf({}, undefined, key)
+  if (name !== undefined) checkJobName(name)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
   // Rows are normally prefiltered by the due time in their key. That would miss delayed debounced jobs, whose key keeps
   // the old due time when a later add postpones them, so skip the prefilter if the queue has any.
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
   const matches = (job: JobState): boolean =>
-    (state === undefined || job.state === state) && (group === undefined || job.key === group)
+    (state === undefined || job.state === state) &&
+    (name === undefined || job.name === name) &&
+    (group === undefined || job.key === group)
   for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
     if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue
     if (selected === 'dead' && kind !== 'dead') continue
@@ -249,29 +262,30 @@ async function readJobs<Data, Result>(
   const ids = keys.map((key) => text(key).split('\0').at(-1)!)
   const related = (kind: RowKind): Uint8Array[] => ids.map((id) => rowKey(queue, kind, id))
   const kind = kindOf(keys[0]!)
-  const stored = await getMany(
-    context.store,
-    [...keys, ...related('checkpoint'), ...(kind === 'end' ? [...related('dead'), ...related('used')] : [])],
-    call,
-  )
+  const ofEnded =
+    kind === 'end' || kind === 'dead' ? [...related(kind === 'end' ? 'dead' : 'end'), ...related('used')] : []
+  const stored = await getMany(context.store, [...keys, ...related('checkpoint'), ...ofEnded], call)
   const jobs = keys.map(async (key, at): Promise<ListedJob<Data, Result>[]> => {
     const { value, version } = stored[at]!
     if (value === undefined) return []
+    const [other, used] = [stored[2 * keys.length + at], stored[3 * keys.length + at]]
     // A dead letter is listed from its own row, and an id that is in use again by its new job.
-    const [letter, used] = [stored[2 * keys.length + at], stored[3 * keys.length + at]]
-    if ((letter !== undefined && letter.version >= version) || isOfEarlierJob({ version }, used)) return []
+    if (kind === 'end' && (other!.version >= version || isOfEarlierJob({ version }, used))) return []
+    const isDisplaced = kind === 'dead' && isOfEarlierJob({ version }, used, other)
+    const id = isDisplaced ? displacedId(ids[at]!, { version }) : ids[at]!
+    const checkpoint = isDisplaced ? undefined : stored[keys.length + at]
     const row: StoredRow = { key, value, version }
     const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]
-    const rows = { live: dead || end ? undefined : row, dead, end, checkpoint: stored[keys.length + at]! }
+    const rows = { live: dead || end ? undefined : row, dead, end, checkpoint }
     const cursor = encodeCursor(queue, key)
     try {
-      return [{ ...(await stateOf<Data, Result>(reader, ids[at]!, rows, call))!, cursor }]
+      return [{ ...(await stateOf<Data, Result>(reader, id, rows, call))!, cursor }]
     } catch (error) {
       // A malformed row is listed with its error, so that it does not hide the others.
       if (!hasCode(error, 'corrupt')) throw error
       return [
         {
-          id: ids[at]!,
+          id,
           state: rows.live ? 'waiting' : 'failed',
           attempts: 0,
           failures: [],

@@ -8,13 +8,13 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { partRange, rowKey } from '../job-rows.ts'
 import { putNotice, Section } from './group-rows.ts'
+import { KEY_CHARACTERS_MAX } from './long-keys.ts'
 
 /**
  * The highest allowed `perKey.concurrency`. It is limited because a worker reads all occupied concurrency slots of a
  * key whenever it starts one of its jobs.
  */
 export const CONCURRENCY_MAX = 1_000
-const KEY_CHARACTERS_MAX = 256
 
 /** Limits that apply to each key separately, across all workers. */
 export interface PerKey {
@@ -83,25 +83,6 @@ export function keyOf<Data>(
     `${explicit === undefined ? 'the key function returned' : 'key is'} ${described(key)}`,
     `use a string of 1 to ${KEY_CHARACTERS_MAX} characters (convert a number with String(…)), or undefined for no key`,
   )
-}
-
-/**
- * Computes a job's key, and awaits its encoded data. `keyOfData` runs synchronously, before the caller can mutate the
- * data. If both the key function and the encoding fail, the encoding error is thrown, because a schema error describes
- * bad data better.
- */
-export async function withKey<Encoded>(
-  encoding: Encoded | Promise<Encoded>,
-  keyOfData: () => string | undefined,
-): Promise<{ readonly data: Encoded; readonly group: string | undefined }> {
-  let group: string | undefined
-  try {
-    group = keyOfData()
-  } catch (error) {
-    await encoding
-    throw error
-  }
-  return { data: await encoding, group }
 }
 
 /** Warns once if a job has no key although the worker's `key` function would give it one. */

@@ -5,11 +5,10 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { sessionKey } from '../../core/claim/session-rows.ts'
-import { hasCode } from '../../core/classify-error.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
-import { needsPreparation, prepareJob, refuseIfExhausted } from '../claim/prepare-job.ts'
+import { isLastAttempt, needsPreparation, prepareJob, refuseIfExhausted } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import { identityOf, locationInId } from '../job-id.ts'
 import { putLocator, putRunning, unclaim } from '../job-moves.ts'
@@ -64,15 +63,22 @@ export class JobHandover {
       : found
     if (prepared === undefined) return undefined
     if (!('key' in prepared)) return this.#store(found, prepared)
-    const { id, group: key, begun: attempt, trace: traceparent } = prepared
+    const {
+      id,
+      name = reader.queue,
+      group: key,
+      begun: attempt,
+      addedAt: addedAtMs,
+      trace: traceparent,
+    } = prepared
     try {
       refuseIfExhausted(prepared, lease.attempts)
       const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
       const data = await reader.read(prepared.data)
-      return { claimed: prepared, job: { id, data, key, attempt, progress, traceparent } }
+      const job = { id, name, data, key, attempt, addedAtMs, progress, traceparent }
+      return { claimed: prepared, job: { ...job, isLastAttempt: isLastAttempt(prepared, lease.attempts) } }
     } catch (error) {
-      const action = hasCode(error, 'corrupt') ? 'fail' : 'retry'
-      return this.#store(found, failureCompletion(remoteRules(reader, lease), prepared, error, action))
+      return this.#store(found, failureCompletion(remoteRules(reader, lease), prepared, error, 'retry'))
     }
   }
 

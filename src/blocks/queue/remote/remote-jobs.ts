@@ -15,7 +15,7 @@ import { checkWorkLimits } from '../job-handler.ts'
 import { putProgress } from '../job-moves.ts'
 import { completionOperations, confirmedResult, type EncodedOutcome } from '../job-outcome.ts'
 import { type PerKey, storeLimits } from '../keys/key-limits.ts'
-import { checkKey } from '../new-jobs.ts'
+import { checkKey, storedKey } from '../keys/long-keys.ts'
 import { putLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { encodeProgress } from '../worker/job-progress.ts'
@@ -220,7 +220,7 @@ function checkTickets(jobs: readonly JobTicket[], options: CallOptions): JobTick
     refuseArgument(`the call has ${jobs.length} jobs`, `pass at most ${remoteLimits.jobsMax} at a time`)
   const seen = new Set<string>()
   return jobs.map((job: JobTicket | undefined) => {
-    const [id, token] = [checkKey(job?.id as string, 'the id of a job'), job!.token]
+    const [id, token] = [storedKey(checkKey(job?.id as string, 'the id of a job')), job!.token]
     checkInteger(`the token of job ${id}`, token, 1, Number.MAX_SAFE_INTEGER)
     if (seen.size === seen.add(`${token} ${id}`).size)
       refuseArgument(`the call has the job ${id} twice`, 'pass each job once')

@@ -34,10 +34,16 @@ export interface JobTicket {
 
 /** A job that `queue.remote.claim` has claimed. */
 export interface RemoteJob<Data> extends JobTicket {
+  /** The name that the job was added with, or else the name of its queue. */
+  readonly name: string
   readonly data: Data
   readonly key?: string | undefined
   /** The number of this attempt, starting at 1. */
   readonly attempt: number
+  /** Whether the job is dead-lettered if this attempt fails. */
+  readonly isLastAttempt: boolean
+  /** When the job was added or replayed, in milliseconds since 1970. */
+  readonly addedAtMs: number
   /** The latest progress that an earlier attempt reported. */
   readonly progress?: unknown
   /** The W3C `traceparent` of the span that added the job. */

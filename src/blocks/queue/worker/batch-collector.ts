@@ -73,7 +73,6 @@ export class BatchCollector<Data, Result> implements Batches {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #handler: BatchHandler<Data, Result>
-  readonly #concurrency: number
   readonly #sizeMax: number
   /** The batches that have not started, the oldest first. */
   readonly #batches = new Set<Batch<Data>>()
@@ -81,6 +80,7 @@ export class BatchCollector<Data, Result> implements Batches {
   readonly #open = new Map<string | undefined, Batch<Data>>()
   /** The batch size that the latest job allowed. */
   #latestSize: number
+  #concurrency: number
   #running = 0
   #isHeld = false
   /** Whether jobs were handed back after their wait. The next batch does not wait again, or they could starve. */
@@ -176,6 +176,11 @@ export class BatchCollector<Data, Result> implements Batches {
         this.#startSoon()
       },
     }
+  }
+
+  setConcurrency(concurrency: number): void {
+    this.#concurrency = concurrency
+    this.#startSoon()
   }
 
   /** Stops waiting for batches to fill: current and future batches start with the jobs that they have. */

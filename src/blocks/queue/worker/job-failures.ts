@@ -7,10 +7,10 @@ import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { Completion } from '../claim/job-completer.ts'
 import { AttemptsUsed } from '../claim/prepare-job.ts'
-import { deadLetterOf, displaceDeadLetter } from '../dead-letter/dead-letter-rows.ts'
+import { deadLetterOf, displaceDeadLetter, letterTtlMs } from '../dead-letter/dead-letter-rows.ts'
 import { postpone, reschedule } from '../job-moves.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
-import type { FailedAttempt, QueueRef, StoredJob } from '../job-rows.ts'
+import { describeJob, type FailedAttempt, logFieldsOf, type QueueRef, type StoredJob } from '../job-rows.ts'
 
 /** Maximum number of failed attempts recorded with a job: its first one and its latest ones. */
 const FAILURES_MAX = 10
@@ -43,7 +43,7 @@ export class Rebatch extends Snooze {}
 export class Unclaim extends Snooze {}
 
 export interface FailureRules extends QueueRef {
-  readonly policy: Pick<FailurePolicy<never>, 'decide'>
+  readonly policy: Pick<FailurePolicy<never>, 'overriddenBy'>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
   readonly recordFailure?: (id: string, error: unknown) => boolean
   readonly onTrouble?: OnTrouble | undefined
@@ -66,11 +66,9 @@ export function failureCompletion(
   const where = `queue ${queue}`
   const { runtime } = context
   const nowMs = runtime.clock.wallMs()
-  const decision = policy.decide(
-    action,
-    { ...claimed, counted: claimed.begun },
-    () => recordFailure?.(claimed.id, error) ?? false,
-  )
+  const decision = policy
+    .overriddenBy(claimed)
+    .decide(action, { ...claimed, counted: claimed.begun }, () => recordFailure?.(claimed.id, error) ?? false)
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
   const retry = (job: StoredJob, delayMs: number): Operation[] =>
@@ -87,22 +85,29 @@ export function failureCompletion(
   const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }
   const errors = [claimed.errors?.[0] ?? last, last] as const
   const job = { ...counted, errors, details, failures: withFailure(claimed.failures, failure) }
-  const fields = { event: 'job-failed', where, job: claimed.id, attempt: claimed.begun, err: error }
+  const fields = { event: 'job-failed', where, ...logFieldsOf(claimed), attempt: claimed.begun, err: error }
   const warn = (then: string) => () =>
     logOf(context).warn(
       fields,
-      `${where}: attempt ${claimed.begun} of job ${claimed.id} failed, ${then}: ${last}`,
+      `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`,
     )
   if (decision.action === 'retry')
     return {
       operations: retry(job, decision.delayMs),
       report: warn('and will be retried'),
     }
-  const operations = completionOperations(rules, job, failureOf(last, details))
-  if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
-  operations.push(...deadLetterOf(queue, job, nowMs, details))
+  const outcome = failureOf(last, details)
+  if (decision.action === 'skip')
+    return {
+      operations: completionOperations(rules, job, outcome),
+      report: warn('and onError skipped the job'),
+    }
   return {
-    operations,
+    // A dead letter that expires frees its idempotency key, like one that is discarded.
+    operations: [
+      ...completionOperations(rules, job, outcome, letterTtlMs(rules, job)),
+      ...deadLetterOf(rules, job, nowMs, details),
+    ],
     prepare: job.isOnce ? () => displaceDeadLetter(context, queue, claimed) : undefined,
     report: () => reportJob(rules, 'dead-letter', claimed, error, 'was dead-lettered'),
   }
@@ -111,12 +116,18 @@ export function failureCompletion(
 export function reportJob(
   { context, queue, onTrouble }: FailureRules,
   kind: Trouble['kind'],
-  { id }: StoredJob,
+  job: StoredJob,
   error: unknown,
   what: string,
 ): void {
-  const summary = `job ${id} ${what}`
-  reportTrouble(context, onTrouble, { kind, where: `queue ${queue}`, error, summary, fields: { job: id } })
+  const summary = `${describeJob(job)} ${what}`
+  reportTrouble(context, onTrouble, {
+    kind,
+    where: `queue ${queue}`,
+    error,
+    summary,
+    fields: logFieldsOf(job),
+  })
 }
 
 function truncated(error: string, charactersMax: number): string {

@@ -10,6 +10,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
+import { handlingNames } from '../../queue/job-options.ts'
 import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { participantOf } from '../../transaction/participant.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
@@ -49,6 +50,7 @@ const OWN_OPERATIONS = 3
 const optionNames: Names<JobsOptions> = {
   allSettled: true,
   undo: true,
+  ...handlingNames,
   key: true,
   priority: true,
   delayMs: true,
@@ -56,7 +58,6 @@ const optionNames: Names<JobsOptions> = {
   expiresInMs: true,
 }
 const misplaced = {
-  attempts: 'set it on queue.work',
   concurrency: 'set it on queue.work',
   timeoutMs: 'set it on queue.work, or use steps.race for a deadline',
   idempotencyKey: 'each job is added exactly once without it',
@@ -149,7 +150,12 @@ function checkJobs({ context }: StepScheduler, { name, queue, inputs, options }:
       `the step ${name} has ${inputs.length} inputs`,
       `at most ${JOBS_MAX} are accepted: split them across steps`,
     )
-  checkOptionNames(context, options, { call: 'steps.jobs', names: optionNames, misplaced })
+  checkOptionNames(context, options, {
+    call: 'steps.jobs',
+    names: optionNames,
+    misplaced,
+    recent: Object.keys(handlingNames),
+  })
   const { allSettled = false, undo } = options
   if (typeof allSettled !== 'boolean')
     refuseArgument(`allSettled is ${described(allSettled)}`, 'use true or false')
@@ -186,7 +192,8 @@ async function addJobs(
   const { name } = call
   if (existing?.jobs !== undefined && existing.jobs.added === existing.jobs.count)
     return scheduler.begin(call, existing)
-  const { allSettled = false, key, priority, delayMs, runAt, expiresInMs } = options
+  const { allSettled = false, key, priority, delayMs, runAt, expiresInMs, attempts, backoffMs } = options
+  const jobOptions = { name: options.name, attempts, backoffMs, key, priority, delayMs, runAt, expiresInMs }
   const prefix = tokenPrefix(journal.run) || Math.floor(scheduler.nowMs()).toString(36)
   const token = prefix + context.runtime.random.id().toString(36)
   let jobs: JobsRecord = existing?.jobs ?? {
@@ -207,7 +214,7 @@ async function addJobs(
   const creating = Array.from(inputs.slice(first), (input, at) =>
     source.create(
       input,
-      { key, priority, delayMs, runAt, expiresInMs, idempotencyKey: jobIdOf(fanOut, first + at) },
+      { ...jobOptions, idempotencyKey: jobIdOf(fanOut, first + at) },
       callbackOf(fanOut, first + at),
     ),
   )

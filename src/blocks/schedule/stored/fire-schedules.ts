@@ -58,9 +58,12 @@ export function jobOf(
   idempotencyKey: string | undefined,
   expiresInMs: number | undefined = settings.expiresInMs,
 ): JobRows {
-  const { key, priority } = settings
+  const { name, attempts, backoffMs, key, priority } = settings
   return queue.newJob({
     data,
+    name,
+    attempts,
+    backoffMs,
     key,
     priority,
     expiresInMs,

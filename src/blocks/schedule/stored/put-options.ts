@@ -16,6 +16,7 @@ import {
   timingOf,
   type When,
 } from '../due-times.ts'
+import type { JobSettings } from './scheduled-queue.ts'
 import type { Settings } from './stored-schedule-rows.ts'
 
 export interface ScheduleWriteOptions extends CallOptions {
@@ -26,7 +27,7 @@ export interface ScheduleWriteOptions extends CallOptions {
   readonly tx?: JoinOptions['tx'] | undefined
 }
 
-export interface PutScheduleOptions extends TimingOptions, ScheduleWriteOptions {
+export interface PutScheduleOptions extends TimingOptions, JobSettings, ScheduleWriteOptions {
   /** With `skip`, an occurrence adds no job while the schedule's previous job has not ended. The default is `allow`. */
   readonly overlap?: 'allow' | 'skip' | undefined
   /**
@@ -51,7 +52,8 @@ const scheduleNames = {
   key: true,
   expiresInMs: true,
 } as const
-const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...writeNames }
+const jobSettingNames: Names<JobSettings> = { name: true, attempts: true, backoffMs: true }
+const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...jobSettingNames, ...writeNames }
 
 const advise = (names: readonly string[], advice: string): Misplaced =>
   Object.fromEntries(names.map((name) => [name, advice]))
@@ -77,8 +79,13 @@ export function parsePutOptions(
 ): { readonly times: DueTimes; readonly settings: Settings } {
   checkWhenStrictly(when, notInWhen)
   const times = dueTimesOf(context, when, 'schedules.put(id, when)')
-  checkOptionNames(context, options, { call: 'schedules.put', names: putNames, misplaced: notInOptions })
-  const { overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs } = options
+  checkOptionNames(context, options, {
+    call: 'schedules.put',
+    names: putNames,
+    misplaced: notInOptions,
+    recent: Object.keys(jobSettingNames),
+  })
+  const { overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs, name, attempts, backoffMs } = options
   const timing = timingOf(times, options)
   if (overlap !== 'allow' && overlap !== 'skip')
     refuseArgument(
@@ -90,5 +97,8 @@ export function parsePutOptions(
       `spreadMs is ${described(spreadMs)}`,
       `use whole milliseconds from 0 to ${limits.ttlMsMax}`,
     )
-  return { times, settings: { ...timing, overlap, spreadMs, priority, expiresInMs } }
+  return {
+    times,
+    settings: { ...timing, overlap, spreadMs, priority, expiresInMs, name, attempts, backoffMs },
+  }
 }

@@ -1,6 +1,16 @@
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 
-export interface JobRequest {
+/** The options of `queue.add` that a schedule passes on to its jobs unchanged. */
+export interface JobSettings {
+  /** The name of the jobs, as in `queue.add`. */
+  readonly name?: string | undefined
+  /** Maximum attempts of each job. It replaces the worker's `attempts`. */
+  readonly attempts?: number | undefined
+  /** The delay before each retry. It replaces the worker's `backoffMs`. */
+  readonly backoffMs?: number | undefined
+}
+
+export interface JobRequest extends JobSettings {
   readonly data: Uint8Array
   readonly key: string | undefined
   readonly priority: number

@@ -13,17 +13,17 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { parseRow } from '../../core/rows/parse-row.ts'
 import type { Timing } from '../due-times.ts'
 import { NEVER, type Progress, type Timetable } from '../occurrences.ts'
-import type { ScheduledQueue } from './scheduled-queue.ts'
+import type { JobSettings, ScheduledQueue } from './scheduled-queue.ts'
 
 /** The maximum length of a schedule id. The id plus a timestamp must fit into the idempotency key of a job. */
 const ID_CHARACTERS_MAX = 100
 /** How many schedules are read at once. Each has two rows, and all rows of a page must fit into one request. */
 export const SCHEDULES_PER_PAGE = limits.commitOperationsMax / 2
-const TIME_DIGITS = 12
+export const TIME_DIGITS = 12
 const TIMER = /^[^\0]*\0[^\0]*\0[^\0]*\0([\da-f]{12})\0([^\0]+)$/
 
 /** The settings that `schedules.put` stores. They are stored as JSON, so the fields must not be renamed. */
-export interface Settings extends Timing {
+export interface Settings extends Timing, JobSettings {
   readonly overlap: 'allow' | 'skip'
   readonly spreadMs: number
   readonly priority: number
@@ -80,7 +80,7 @@ export const scheduleKeys = (queue: ScheduledQueue, id: string): Uint8Array[] =>
   definitionKey(queue, id),
   stateKey(queue, id),
 ]
-export const timerKey = (queue: ScheduledQueue, { id, atMs }: Timer): Uint8Array =>
+export const timerKey = (queue: Pick<ScheduledQueue, 'rowKey'>, { id, atMs }: Timer): Uint8Array =>
   queue.rowKey('cron-timer', `${atMs.toString(16).padStart(TIME_DIGITS, '0')}\0${id}`)
 
 /** Returns undefined for a malformed key. */

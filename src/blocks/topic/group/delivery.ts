@@ -14,7 +14,7 @@ import { callAround } from '../../core/around.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { AttemptCounts, BackoffMs } from '../../core/failure-policy.ts'
+import type { AttemptCounts, BackoffMs, FailureAction } from '../../core/failure-policy.ts'
 import { FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -215,10 +215,12 @@ export class Delivery<Data> {
   }
 
   /**
-   * An event store has validated its events, so another release can read this one: it waits, and uses no attempt. Other
-   * data is dead-lettered at once. So is a replay that the schema rejects (the `cause`), which may be a bad correction.
+   * Data that a topic's schema rejects is retried, because a newer release may accept it. An event store has validated its
+   * events, so another release can read this one: it waits, and uses no attempt. Data that is not JSON is dead-lettered at
+   * once. So is a replay that an event store's schema rejects (the `cause`), which may be a bad correction.
    */
   async #unreadable(error: unknown): Promise<number | undefined> {
+    if (hasCode(error, 'corrupt') && !this.#slot.signal.aborted) return this.#afterFailure(error, 'retry')
     const isUnknown = error instanceof DureError && error.code === 'unknown-event'
     if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
     if (this.#slot.signal.aborted) return undefined
@@ -289,6 +291,7 @@ export class Delivery<Data> {
       cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
       attempt: this.#attemptNumber,
+      isLastAttempt: this.#attemptNumber >= this.#options.attempts,
     })
   }
 
@@ -365,7 +368,6 @@ export class Delivery<Data> {
 
   async #failed(error: unknown, event: Event<Data>, attempt: Attempt): Promise<number | undefined> {
     const slot = this.#slot
-    const { rows, failed } = this.#options
     // This member no longer owns the event's slot (virtual partition). The next owner repeats the attempt, and reports
     // the error if it recurs.
     if (slot.signal.aborted) return undefined
@@ -383,9 +385,18 @@ export class Delivery<Data> {
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.
     if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
-    const policy = new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, this.#options)
-    const requested = await policy.requestedAction(error, event)
-    const decision = policy.decide(requested, this.#counts, () => failed(this.#entry.event, error))
+    return this.#afterFailure(error, await this.#policy.requestedAction(error, event))
+  }
+
+  get #policy(): FailurePolicy<Event<Data>> {
+    return new FailurePolicy(this.#context, { kind: 'event', where: this.#options.rows.where }, this.#options)
+  }
+
+  /** Counts a failed attempt. Resolves to the delay until the retry, or undefined if there is none. */
+  async #afterFailure(error: unknown, requested: FailureAction): Promise<number | undefined> {
+    const slot = this.#slot
+    const { failed } = this.#options
+    const decision = this.#policy.decide(requested, this.#counts, () => failed(this.#entry.event, error))
     this.#counts = decision.counts
     const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
     if (!isSnoozed) this.#firstError ||= errorText(error)

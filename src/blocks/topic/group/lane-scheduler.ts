@@ -1,7 +1,7 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
-import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
 import type { AttemptCounts } from '../../core/failure-policy.ts'
 import type { Lane, Slot } from './slot.ts'
 
@@ -113,8 +113,9 @@ export class LaneScheduler {
       if (lane.slot.drain.isPaused || this.#runningKeys.has(lane.key)) this.#suspended.push(lane)
       else void this.#run(lane)
     }
-    if (this.#heldBack.size === 0 || breaker.probeInMs === 0) return
-    this.#probeTimer ??= this.#runtime.timer(Math.ceil(breaker.probeInMs), () => {
+    if (this.#heldBack.size === 0) return
+    // Last attempts are no probes, and still need a look once their `outageMs` has passed.
+    this.#probeTimer ??= this.#runtime.timer(Math.ceil(breaker.probeInMs) || HELD_BACK_CHECK_MS, () => {
       this.#probeTimer = undefined
       this.#dispatch()
     })
@@ -138,8 +139,9 @@ export class LaneScheduler {
   #chooseProbe(): Lane | undefined {
     const { breaker, attemptsOf } = this.#options
     this.#release((lane) => !breaker.holdsBack(attemptsOf(lane)))
-    if (this.#heldBack.size === 0) return this.#retries.shift()
-    const ranked = [...this.#heldBack].map((lane) => {
+    const candidates = [...this.#heldBack].filter((lane) => breaker.canProbe(attemptsOf(lane)))
+    if (candidates.length === 0) return this.#retries.shift()
+    const ranked = candidates.map((lane) => {
       const { counted, spared = 0 } = attemptsOf(lane)
       return { lane, rank: breaker.probeRank(lane.entries[0]!.event.id, counted + spared) }
     })

@@ -21,7 +21,10 @@ export const FORWARD_LEASE_MS = 5_000
 const PREFIX = '+'
 
 export interface ReceivedEvent {
-  readonly event: Pick<Event<unknown>, 'id' | 'key' | 'data' | 'attempt' | 'cursor' | 'publishedAtMs'>
+  readonly event: Pick<
+    Event<unknown>,
+    'id' | 'key' | 'data' | 'attempt' | 'isLastAttempt' | 'cursor' | 'publishedAtMs'
+  >
   /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */
   readonly receipt: string
 }

@@ -105,8 +105,8 @@ const notDelivered = (reason: string, snoozeMs: number) => ({
 const NOT_POLLED = notDelivered('no consumer has polled for it', 0)
 
 const receivedOf = ({ event }: Offer, receipt: string): ReceivedEvent => {
-  const { id, key, data, attempt, cursor, publishedAtMs } = event
-  return { event: { id, key, data, attempt, cursor, publishedAtMs }, receipt }
+  const { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs } = event
+  return { event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs }, receipt }
 }
 
 /**

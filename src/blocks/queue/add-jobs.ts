@@ -1,0 +1,134 @@
+import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
+import { absent } from '../../ports/key-value/version.ts'
+import { countThatFits, withoutRepeats } from '../core/rows/commit-size.ts'
+import { commitsOf } from '../transaction/creations.ts'
+import { addDebounced } from './debounce.ts'
+import { findKeyOwner } from './handle/unique-keys.ts'
+import type { QueueRef } from './job-rows.ts'
+import type { NewJob } from './new-jobs.ts'
+
+/** The jobs that were not added, each with the id of the job that has its key. */
+export type Duplicates = ReadonlyMap<NewJob, string>
+
+/** Adds the jobs in as few commits as possible. Of several with the same key, only the first is added. */
+export async function addJobs(
+  ref: QueueRef,
+  jobs: readonly NewJob[],
+  call: CallOptions,
+): Promise<Duplicates> {
+  const firsts = new Map<string, NewJob>()
+  const repeats = new Map<NewJob, NewJob>()
+  for (const job of jobs) {
+    if (job.unused === undefined || job.always !== undefined) continue
+    const first = firsts.get(text(job.unused.key))
+    if (first === undefined) firsts.set(text(job.unused.key), job)
+    else repeats.set(job, first)
+  }
+  const duplicates = new Map<NewJob, string>()
+  let addedCount = 0
+  try {
+    for (const batch of batchesOf(jobs.filter((job) => !repeats.has(job)))) {
+      await (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, call)
+      addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
+    }
+  } catch (error) {
+    throw addedCount === 0 ? error : partlyAdded(error, addedCount, jobs.length)
+  }
+  for (const [job, first] of repeats) duplicates.set(job, duplicates.get(first) ?? first.id)
+  return duplicates
+}
+
+async function addBatch(
+  ref: QueueRef,
+  all: readonly NewJob[],
+  duplicates: Map<NewJob, string>,
+  call: CallOptions,
+): Promise<void> {
+  for (let batch = all; batch.length > 0; batch = batch.filter((job) => !duplicates.has(job))) {
+    const keyed = batch.filter(({ unused }) => unused !== undefined)
+    const comparisons = keyed.map(({ unused }) => unused!)
+    const result = await ref.context.store.commit({ comparisons, operations: operationsOf(batch) }, call)
+    if (result.committed) return
+    const refused = keyed.filter((_, at) => result.found[at] !== absent)
+    const owners = await Promise.all(
+      refused.map(({ id, stored: { uniqueKey } }) =>
+        uniqueKey === undefined ? id : findKeyOwner(ref, uniqueKey, call),
+      ),
+    )
+    for (const [at, owner] of owners.entries()) if (owner !== undefined) duplicates.set(refused[at]!, owner)
+  }
+}
+
+async function addMerging(
+  { context, queue }: QueueRef,
+  batch: readonly NewJob[],
+  duplicates: Map<NewJob, string>,
+  call: CallOptions,
+): Promise<void> {
+  const job = batch[0]!
+  const id = await addDebounced(context, queue, { ...job, unused: job.unused!, always: job.always! }, call)
+  if (id !== job.id) duplicates.set(job, id)
+}
+
+/**
+ * Wraps an error that occurred after some jobs were added. Its outcome becomes `unknown`, because `failed` would
+ * promise that no job was added.
+ */
+function partlyAdded(error: unknown, addedCount: number, count: number): unknown {
+  if (!(error instanceof DureError)) return error
+  const { code, message, retryable, retryAfterMs } = error
+  return new DureError(
+    code,
+    `at least ${addedCount} of ${count} jobs were added, and repeating the call adds them again unless they have idempotency keys; then it failed: ${message}`,
+    { outcome: 'unknown', retryable, retryAfterMs, cause: error },
+  )
+}
+
+/** A debounced job is a batch of its own, because it must read its key first. */
+function batchesOf(jobs: readonly NewJob[]): (readonly NewJob[])[] {
+  const batches: (readonly NewJob[])[] = []
+  for (let at = 0; at < jobs.length; at += batches.at(-1)!.length) {
+    const next = jobs.slice(at, at + limits.commitOperationsMax)
+    const debounced = next.findIndex(({ always }) => always !== undefined)
+    batches.push(
+      next.slice(0, Math.min(countThatFits(next), debounced === -1 ? next.length : debounced || 1)),
+    )
+  }
+  return batches
+}
+
+function operationsOf(jobs: readonly NewJob[]): Operation[] {
+  const operations = jobs.flatMap((job) => job.operations)
+  return operations.length === jobs.length ? operations : withoutRepeats(operations)
+}
+
+/** Adds the jobs inside the application's SQL transaction. */
+export async function addJobsInSql(
+  ref: QueueRef,
+  jobs: readonly NewJob[],
+  options: CallOptions & { readonly tx: SqlTransaction },
+): Promise<void> {
+  const staging = stagingOf(ref.context.store)
+  if (staging.stage === undefined) return void (await addJobs(ref, jobs, options))
+  for (const batch of batchesOf(jobs)) {
+    await Promise.all(batch.map((job) => freeExpiredKey(ref, job)))
+    // A job that may be a duplicate is a commit of its own, so that only that job is skipped.
+    const commits = batch.some(({ unused }) => unused !== undefined)
+      ? batch.flatMap(commitsOf)
+      : [{ operations: operationsOf(batch) }]
+    await staging.stage({ commits }, options)
+  }
+}
+
+/**
+ * Prepares an add inside a transaction, which only compares the row of the unique key. An expired job keeps that row until
+ * its expiry is stored. Only jobs that can expire pay for this read.
+ */
+export async function freeExpiredKey(ref: QueueRef, { stored }: NewJob): Promise<void> {
+  if (stored.uniqueKey !== undefined && stored.expiresAt !== undefined)
+    await findKeyOwner(ref, stored.uniqueKey)
+}

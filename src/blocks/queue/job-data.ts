@@ -1,0 +1,34 @@
+import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { readBySchema } from '../keyspace/read-by-schema.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { ValueCodec } from '../keyspace/value-codec.ts'
+
+/** The data of a job that has none. It is not empty, because that marks a debounced job whose data is in another row. */
+const NO_DATA = utf8(' ')
+
+export function encodeJobData<Data>(codec: ValueCodec<Data>, data: Data): Uint8Array | Promise<Uint8Array> {
+  return data === undefined ? encodeMissing(codec) : codec.encode(data)
+}
+
+/** A schema may refuse a job without data, or fill in a default. */
+async function encodeMissing<Data>(codec: ValueCodec<Data>): Promise<Uint8Array> {
+  const result = await codec.schema?.['~standard'].validate(undefined)
+  const isMissing = result === undefined || (result.issues === undefined && result.value === undefined)
+  return isMissing ? NO_DATA : codec.encode(undefined as Data)
+}
+
+/** Throws `corrupt` for data that is not JSON, or that the schema rejects. */
+export async function readJobData<Data>(
+  queue: string,
+  bytes: Uint8Array,
+  schema?: StandardSchema<Data>,
+): Promise<Data> {
+  let stored: unknown
+  try {
+    stored = equalBytes(bytes, NO_DATA) ? undefined : JSON.parse(text(bytes))
+  } catch (cause) {
+    throw new DureError('corrupt', `the data of a job of ${queue} is not valid JSON`, { cause })
+  }
+  return schema === undefined ? (stored as Data) : readBySchema(schema, stored)
+}
