@@ -347,8 +347,11 @@ export class Dure implements AsyncDisposable {
    * Returns a job queue, for work that runs later or in other processes. The call writes nothing. A name has 1 to 63 characters from a-z, A-Z,
    * 0-9, '-', '_', '.' and ':', and starts with a letter.
    */
-  queue<Data = unknown, Result = void>(name: string, options?: QueueOptions<Data>): Queue<Data, Result> {
-    return new Queue<Data, Result>(this.#context, this.#components.session, name, options)
+  queue<Data = unknown, Result = void, SchemaInput = never>(
+    name: string,
+    options?: QueueOptions<Data, SchemaInput>,
+  ): Queue<Data, Result, KnownInput<SchemaInput>> {
+    return new Queue(this.#context, this.#components.session, name, options)
   }
 
   /**

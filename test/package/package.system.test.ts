@@ -339,6 +339,9 @@ describe('the packed package', { timeout: 300_000 }, () => {
       'inferred.mts': `
         import { dure } from './imported.mjs'
         export const mails = dure.queue<string>('mails')
+        declare const bills: import('dure').Queue<{ cents: number }, void, { cents?: number }>
+        void bills.add({})
+        export const all: import('dure').Queue<unknown>[] = [bills]
       `,
     }
     await mkdir(join(project, 'formats'))

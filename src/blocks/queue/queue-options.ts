@@ -6,15 +6,15 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { logOf } from '../core/monitor.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import { type JobOptions, jobNames, jobOptionsOf } from './job-options.ts'
 import type { KeyOptions } from './keys/key-limits.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 
-export interface QueueOptions<Data> extends KeyOptions<Data> {
+export interface QueueOptions<Data, SchemaInput = never> extends KeyOptions<Data> {
   /** Validates the data of jobs. Any Standard Schema library works, such as Zod or Valibot. */
-  readonly schema?: StandardSchema<Data>
+  readonly schema?: SchemaOption<Data, SchemaInput>
   /**
    * How long a job's result is kept (default an hour, or a day if the job has an idempotency key). With 0, results are
    * not stored, which saves a write per job, and `result()` throws.

@@ -151,17 +151,17 @@ export interface Steps {
    * Errors: `step-failed` as soon as one job is dead-lettered, is cancelled or expires. The other jobs are cancelled,
    * and the `code` of the cause is `job-failed`, `job-cancelled` or `job-expired`.
    */
-  jobs<Data, Result>(
+  jobs<Data, Result, SchemaInput = never>(
     name: string,
-    queue: Queue<Data, Result>,
-    inputs: readonly NotInferred<Data>[],
+    queue: Queue<Data, Result, SchemaInput>,
+    inputs: readonly NotInferred<Data | SchemaInput>[],
     options?: JobsOptions & { readonly allSettled?: false },
   ): Promise<Result[]>
   /** Waits for all jobs, and returns the outcome of each. */
-  jobs<Data, Result>(
+  jobs<Data, Result, SchemaInput = never>(
     name: string,
-    queue: Queue<Data, Result>,
-    inputs: readonly NotInferred<Data>[],
+    queue: Queue<Data, Result, SchemaInput>,
+    inputs: readonly NotInferred<Data | SchemaInput>[],
     options: JobsOptions & { readonly allSettled: true },
   ): Promise<PromiseSettledResult<Result>[]>
   /**

@@ -60,6 +60,7 @@ describe.concurrent('programs written for later releases do what they did', {
     ['sagas', new URL('./df238f8/sagas.ts', import.meta.url)],
     ['features', new URL('./3f3a729/features.ts', import.meta.url)],
     ['blobs-and-repairs', new URL('./d0fd73ef/blobs-and-repairs.ts', import.meta.url)],
+    ['schema-types', new URL('./d0fd73ef/schema-types.ts', import.meta.url)],
   ] as const)('%s', async ([, program]) => {
     expect(await run(program)).toBe(released(program))
   })
