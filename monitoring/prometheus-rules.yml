@@ -141,6 +141,26 @@ groups:
         annotations:
           summary: "A job of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
           description: There are too few workers, or none, or the queue is paused.
+      - alert: DureStoredScheduleMissed
+        expr: max by (queue) (dure_queue_schedule_overdue_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A schedule of the queue {{ $labels.queue }} is {{ $value | humanizeDuration }} overdue"
+          description: The queue has no worker, and only workers fire its schedules.
+      - alert: DureScheduleMissed
+        expr: max by (schedule) (dure_schedule_overdue_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
+          description: "No process declares it. If it is no longer needed, run dure schedule remove {{ $labels.schedule }}."
+      - alert: DureScheduleFailed
+        expr: max by (schedule) (dure_schedule_last_run_failed) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The last run of the schedule {{ $labels.schedule }} failed"
+          description: "dure schedule list {{ $labels.schedule }} shows the error."
       - alert: DureGroupBehind
         expr: max by (topic, group) (dure_group_lag_seconds) > 600
         for: 5m

@@ -42,7 +42,7 @@ test('a slow collector stops at the deadline and is reported, and the others are
     await dure.queue('mails').add(1)
     const range = store.range.bind(store)
     vi.spyOn(store, 'range').mockImplementation(async function* (keys, options) {
-      if (text(keys.from!).startsWith('+queue\0mails')) await sleep(runtime, 900, options?.signal)
+      if (text(keys.from!).startsWith('+queue\0A')) await sleep(runtime, 3_000, options?.signal)
       yield* range(keys, options)
     } as typeof range)
     const startMs = runtime.clock.monotonicMs()

@@ -5,12 +5,14 @@ import { lockMetrics } from './lock-metrics.ts'
 import { gauge, type Metric } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { sagaFailureMetrics, sagaMetrics } from './saga-metrics.ts'
+import { scheduleMetrics } from './schedule-metrics.ts'
 import { outboxMetrics, topicMetrics } from './topic-metrics.ts'
 import { twoPhaseMetrics } from './two-phase-metrics.ts'
 
 const collectors = {
   locks: lockMetrics,
   queues: queueMetrics,
+  schedules: scheduleMetrics,
   databases: databaseMetrics,
   sagas: sagaMetrics,
   'saga-failures': sagaFailureMetrics,

@@ -3,9 +3,6 @@ import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { readDatabases } from '../sql/replicas/inspect.ts'
 import { gauge, type Metric } from './metric.ts'
 
-/** Limits the status reports that a scrape reads. Applications store one per process and database. */
-const ROWS_MAX = 1_000
-
 const READS = 'Reads that the server has served for the processes that currently use it.'
 const BEHIND = 'Replication lag of the replica.'
 const LEFT_OUT =
@@ -13,7 +10,7 @@ const LEFT_OUT =
 
 /** Returns metrics of the SQL databases whose status applications have reported. */
 export async function databaseMetrics({ store }: BlockContext, options: ReadOptions): Promise<Metric[]> {
-  const all = (await readDatabases(store, { ...options, limit: ROWS_MAX })).flatMap(({ name, servers }) =>
+  const all = (await readDatabases(store, options)).flatMap(({ name, servers }) =>
     servers.map((server) => ({ ...server, labels: { database: name, server: server.name } })),
   )
   const replicas = all.filter(({ role }) => role !== 'primary')

@@ -3,23 +3,22 @@ import { type LockSummary, listLocks } from '../blocks/lock/inspect.ts'
 import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { gauge, type Metric } from './metric.ts'
 
-/** Limits the rows that a scrape reads, for locks and for elections separately. */
-const ROWS_MAX = 10_000
-
 const LOCKS = 'Lock holders and waiters.'
 const ELECTIONS = 'Election leaders and standby candidates.'
 const LONGEST = 'The longest time that any current waiter has waited for a lock.'
 
 export async function lockMetrics({ store, runtime }: BlockContext, options: ReadOptions): Promise<Metric[]> {
   const [locks, elections] = await Promise.all([
-    listLocks(store, 'lock', { ...options, limit: ROWS_MAX }),
-    listLocks(store, 'election', { ...options, limit: ROWS_MAX }),
+    listLocks(store, 'lock', options),
+    listLocks(store, 'election', options),
   ])
   const nowMs = runtime.clock.wallMs()
-  const waitingMs = locks.flatMap(({ waiters }) => waiters).map(({ since }) => nowMs - since)
+  const longestMs = locks
+    .flatMap(({ waiters }) => waiters)
+    .reduce((ms, { since }) => Math.max(ms, nowMs - since), 0)
   return [
     ...counts('dure_locks', LOCKS, locks),
-    gauge('dure_lock_longest_wait_seconds', LONGEST, Math.max(0, ...waitingMs) / 1_000),
+    gauge('dure_lock_longest_wait_seconds', LONGEST, longestMs / 1_000),
     ...counts('dure_elections', ELECTIONS, elections),
   ]
 }

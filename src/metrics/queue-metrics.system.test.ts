@@ -6,7 +6,7 @@ import { nodeTime } from '../runtime/node/node-time.ts'
 import { renderPrometheus } from './prometheus.ts'
 import { queueMetrics } from './queue-metrics.ts'
 
-test('the jobs and dead letters of each queue are counted, a long queue in part', async () => {
+test('the jobs and dead letters of each queue are counted in full', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const dure = new Dure(new ReferenceStore(model))
   const [bills, mails] = [dure.queue<number>('bills'), dure.queue<string>('mails')]
@@ -18,7 +18,7 @@ test('the jobs and dead letters of each queue are counted, a long queue in part'
   await mails.add('later', { delayMs: 60_000 })
   const text = renderPrometheus(await queueMetrics({ store: dure.store, runtime: nodeTime }, {}))
   expect(text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))).toEqual([
-    'dure_queue_jobs{queue="bills",state="waiting"} 1000',
+    'dure_queue_jobs{queue="bills",state="waiting"} 1200',
     'dure_queue_jobs{queue="bills",state="delayed"} 0',
     'dure_queue_jobs{queue="bills",state="running"} 0',
     'dure_queue_jobs{queue="mails",state="waiting"} 0',

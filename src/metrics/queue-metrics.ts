@@ -1,25 +1,39 @@
 import type { BlockContext } from '../blocks/core/block-context.ts'
-import { type QueueSummary, sampleQueues } from '../blocks/queue/inspect.ts'
+import { countJobs, type JobCounts } from '../blocks/queue/job-counts.ts'
+import { readQueues } from '../blocks/queue/read-queues.ts'
+import { scheduledQueue } from '../blocks/queue/scheduled-queue.ts'
+import { countOverdueSchedules, type OverdueSchedules } from '../blocks/schedule/stored/overdue-schedules.ts'
 import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { gauge, type Metric } from './metric.ts'
 
-/** Limits the rows and bytes that a metrics scrape reads from each queue, starting at the jobs that run next. */
-const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
-/** Limits the rows that a scrape reads from all queues together. */
-const ROWS_MAX = 10_000
-const QUEUES_MAX = 1_000
-
-const BOUND = `Counted up to ${PER_QUEUE.limit} per queue, or fewer if all queues together exceed ${ROWS_MAX}, for the first ${QUEUES_MAX} queues.`
-const JOBS = `Waiting, delayed and running jobs. ${BOUND}`
-const DEAD_LETTERS = `Dead-lettered jobs. ${BOUND}`
+const JOBS = 'Waiting, delayed and running jobs.'
+const DEAD_LETTERS = 'Dead-lettered jobs.'
 const OLDEST = 'How long the oldest waiting job has been ready to run.'
+const OVERDUE = 'Stored schedules that are due, and that no worker has fired. Absent if there are none.'
+const OVERDUE_SECONDS = 'How long the earliest overdue stored schedule has been due. Absent if there is none.'
 
-export const QUEUE_SAMPLE_LIMITS = { queuesMax: QUEUES_MAX, rowsMax: ROWS_MAX, perQueue: PER_QUEUE } as const
+export async function queueMetrics(context: BlockContext, options: ReadOptions): Promise<Metric[]> {
+  const metrics: Metric[] = []
+  const queues = readQueues(context.store, options, async (queue, store) => {
+    const [jobs, schedules] = await Promise.all([
+      countJobs({ ...context, store }, queue, options),
+      countOverdueSchedules(store, scheduledQueue(context, queue), context.runtime.clock.wallMs(), options),
+    ])
+    return [...ofJobs(queue, jobs), ...ofSchedules(queue, schedules)]
+  })
+  for await (const ofQueue of queues) metrics.push(...ofQueue)
+  return metrics
+}
 
-export const queueMetrics = async (context: BlockContext, options: ReadOptions): Promise<Metric[]> =>
-  (await sampleQueues(context, QUEUE_SAMPLE_LIMITS, options)).flatMap(toMetrics)
+const ofSchedules = (queue: string, { count, overdueMs }: OverdueSchedules): Metric[] =>
+  count === 0
+    ? []
+    : [
+        gauge('dure_queue_overdue_schedules', OVERDUE, count, { queue }),
+        gauge('dure_queue_schedule_overdue_seconds', OVERDUE_SECONDS, overdueMs / 1_000, { queue }),
+      ]
 
-const toMetrics = ({ name: queue, ...counts }: QueueSummary): Metric[] => [
+const ofJobs = (queue: string, counts: JobCounts): Metric[] => [
   ...(['waiting', 'delayed', 'running'] as const).map((state) =>
     gauge('dure_queue_jobs', JOBS, counts[state], { queue, state }),
   ),

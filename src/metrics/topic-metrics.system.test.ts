@@ -15,8 +15,8 @@ test('each group has its members, how far it is behind, and its dead letters', a
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const dure = new Dure(new ReferenceStore(model))
   const orders = dure.topic<string>('orders')
-  const figures = async (rowsMax?: number) => {
-    const text = renderPrometheus(await topicMetrics({ store: dure.store, runtime }, {}, rowsMax))
+  const figures = async () => {
+    const text = renderPrometheus(await topicMetrics({ store: dure.store, runtime }, {}))
     return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   }
   const payment = await orders.subscribe('payment', () => Promise.reject(new Error('no such card')), {
@@ -35,10 +35,10 @@ test('each group has its members, how far it is behind, and its dead letters', a
     ])
   await payment[Symbol.asyncDispose]()
   await orders.publish('o-3')
-  expect(await figures(1)).toEqual([
+  expect(await figures()).toEqual([
     'dure_group_lag_events{topic="orders",group="payment"} 1',
     expect.stringMatching(/^dure_group_lag_seconds\{.*\} [56]\d/),
-    'dure_group_dead_letters{topic="orders",group="payment"} 1',
+    'dure_group_dead_letters{topic="orders",group="payment"} 2',
     'dure_group_members{topic="orders",group="payment"} 0',
   ])
 })

@@ -4,40 +4,29 @@ import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { gauge, type Metric } from './metric.ts'
 
-/** Limits the dead letters and the events that a scrape reads for each consumer group. */
-const ROWS_MAX_EACH = 1_000
-/** Limits the rows that a scrape reads for all groups together. */
-const ROWS_MAX = 10_000
-const GROUPS_MAX = 1_000
-
-const BOUND = `For the first ${GROUPS_MAX} groups.`
-const MEMBERS = `Processes in a consumer group. ${BOUND}`
-const SHARE = `The share of the keys assigned to each member, out of 16. ${BOUND}`
-const LAG = `Events that a consumer group has not processed. ${BOUND}`
+const MEMBERS = 'Processes in a consumer group.'
+const SHARE = 'The share of the keys assigned to each member, out of 16.'
+const LAG = 'Events that a consumer group has not processed.'
 const AGE = 'Age of the oldest unprocessed event. It also grows while the group has no members.'
-const DEAD_LETTERS = `Events that a consumer group has dead-lettered, counted up to ${ROWS_MAX_EACH}, or fewer if all groups together exceed ${ROWS_MAX}.`
-const OUTBOX_DEAD_LETTERS = `Events of transactions that Kafka has refused, counted up to ${ROWS_MAX_EACH}, or fewer if all topics together exceed ${ROWS_MAX}. For the first ${GROUPS_MAX} topics.`
-
-const LIMITS = { groupsMax: GROUPS_MAX, rowsMax: ROWS_MAX, rowsPerGroupMax: ROWS_MAX_EACH } as const
+const DEAD_LETTERS = 'Events that a consumer group has dead-lettered.'
+const OUTBOX_DEAD_LETTERS = 'Events of transactions that Kafka has refused.'
 
 export async function topicMetrics(
   { store, runtime }: BlockContext,
   options: ReadOptions,
-  rowsMax = ROWS_MAX,
 ): Promise<Metric[]> {
-  const groups = await sampleGroups(
-    store,
-    new StoredEventLog(store, options),
-    { ...LIMITS, rowsMax },
-    options,
-  )
-  return groups.flatMap((group) => toMetrics(group, runtime.clock.wallMs()))
+  const metrics: Metric[] = []
+  for await (const group of sampleGroups(store, new StoredEventLog(store, options), options))
+    metrics.push(...toMetrics(group, runtime.clock.wallMs()))
+  return metrics
 }
 
-export const outboxMetrics = async ({ store }: BlockContext, options: ReadOptions): Promise<Metric[]> =>
-  (await sampleOutbox(store, LIMITS, options)).map(({ topic, deadLetters }) =>
-    gauge('dure_outbox_dead_letters', OUTBOX_DEAD_LETTERS, deadLetters, { topic }),
-  )
+export async function outboxMetrics({ store }: BlockContext, options: ReadOptions): Promise<Metric[]> {
+  const metrics: Metric[] = []
+  for await (const { topic, deadLetters } of sampleOutbox(store, options))
+    metrics.push(gauge('dure_outbox_dead_letters', OUTBOX_DEAD_LETTERS, deadLetters, { topic }))
+  return metrics
+}
 
 function toMetrics(sample: GroupSample, nowMs: number): Metric[] {
   const { topic, name: group, members, processes, events, oldestAtMs = nowMs, deadLetters } = sample

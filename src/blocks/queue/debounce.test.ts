@@ -29,7 +29,7 @@ test.each([undefined, 'tenant'])(
       const kinds = []
       for await (const row of store.range(prefixRange(utf8('+queue\0'))))
         kinds.push(text(row.key).split('\0')[2])
-      expect(kinds).toEqual(['end', 'limits'])
+      expect(kinds).toEqual(['consumer', 'end', 'limits'])
     }),
 )
 

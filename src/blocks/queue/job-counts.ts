@@ -1,5 +1,7 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { CountedRange, RowCount, RowFilter } from '../../ports/key-value/count.ts'
+import { countRange, countRows } from '../../ports/key-value/count-rows.ts'
+import type { ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { readDueTimes } from './debounce.ts'
 import {
@@ -7,12 +9,19 @@ import {
   isExpired,
   kindOf,
   PEEK_BYTES,
+  PRIORITY_MAX,
   partRange,
   peekJob,
   positionOf,
+  type RowKind,
+  rankOf,
   rowKey,
   withoutLabel,
 } from './job-rows.ts'
+import { groupKey, hashOf, Section } from './keys/group-rows.ts'
+import type { CountingStore } from './read-queues.ts'
+
+type CountingContext = Pick<BlockContext, 'runtime'> & { readonly store: CountingStore }
 
 export interface JobCounts {
   /** Jobs that are due and not running, including those held back by a per-key concurrency or rate limit. */
@@ -27,126 +36,134 @@ export interface JobCounts {
   readonly isPaused: boolean
 }
 
-/** The kinds of rows that are counted. */
-export const COUNTED_KINDS = ['dead', 'group', 'job', 'run'] as const
+const TIME_DIGITS = 12
+const ANY_HASH = hashOf('')
+/** The rows of this filter are classified by the client. */
+const LISTED: RowFilter = { listedBytes: PEEK_BYTES }
 
-/** Limits for counting jobs. They apply separately to each kind of row that is scanned. */
-interface ScanLimits {
-  /** Maximum number of jobs or dead letters. */
-  readonly limit?: number
-  readonly bytesMax?: number
-}
-
-/**
- * Returns how many rows to scan to count `jobs` jobs. Jobs with a key (`group` rows) need more, because each key also
- * has a row for its state and one for each concurrency slot.
- */
-export const rowsFor = (kind: string, jobs: number): number => (kind === 'group' ? 3 * jobs : jobs)
-
-/**
- * Counts the jobs of a queue. With `limit` or `bytesMax`, counting stops early and does not use a single snapshot, so a
- * job that changes state meanwhile may be missed or counted twice.
- */
 export async function countJobs(
-  { store, runtime }: BlockContext,
+  context: CountingContext,
   queue: string,
   options?: ReadOptions,
-  { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits = {},
 ): Promise<JobCounts> {
-  const tally = new JobTally({ store, runtime }, queue, { ...options, limit })
-  const isWhole = limit === undefined && bytesMax === Number.POSITIVE_INFINITY
-  if (isWhole) await tallyUnfinished(store, queue, tally, options)
-  for (const kind of isWhole ? (['dead'] as const) : COUNTED_KINDS) {
-    const valueBytesMax = kind === 'dead' ? 0 : PEEK_BYTES
-    const rowsMax = limit === undefined ? undefined : rowsFor(kind, limit)
-    let [jobs, sizeBytes] = [0, 0]
-    for await (const row of store.range(partRange(queue, kind), {
-      ...options,
-      valueBytesMax,
-      limit: rowsMax,
-    })) {
-      if (await tally.add(row)) jobs++
-      sizeBytes += row.value.length
-      if (jobs === limit || sizeBytes > bytesMax) break
-    }
-  }
-  return { ...tally.counts, isPaused: (await store.get(rowKey(queue, 'halt'), options)).exists }
+  const [{ isPaused, oldestWaitMs, ...jobs }, failed] = await Promise.all([
+    countUnfinished(context, queue, options),
+    countDeadLetters(context.store, queue, options),
+  ])
+  return { ...jobs, failed, oldestWaitMs, isPaused }
 }
 
-/** Reads the unfinished jobs from one snapshot, so that each counts once. */
-async function tallyUnfinished(
-  store: KeyValueStore,
+export const countDeadLetters = (
+  store: CountingStore,
   queue: string,
-  tally: JobTally,
-  options: ReadOptions | undefined,
-): Promise<void> {
-  const all = { from: rowKey(queue, 'group'), to: partRange(queue, 'run').to }
-  for await (const row of store.range(all, { ...options, valueBytesMax: PEEK_BYTES })) {
-    const kind = kindOf(row.key)
-    if (kind === 'run' || kind === 'group' || kind === 'job') await tally.add(row)
+  options?: ReadOptions,
+): Promise<number> => countRange(store, partRange(queue, 'dead'), options)
+
+/**
+ * Counts the unfinished jobs in one snapshot, so that each counts once. The store counts those whose own row decides
+ * their state. It returns the others: claimed jobs depend on their session, and due debounced jobs on their latest add.
+ */
+export async function countUnfinished(
+  { store, runtime }: CountingContext,
+  queue: string,
+  options?: ReadOptions,
+): Promise<Omit<JobCounts, 'failed'>> {
+  const nowMs = runtime.clock.wallMs()
+  const range = (kind: RowKind, ...filters: RowFilter[]): CountedRange => {
+    const { from, to } = partRange(queue, kind)
+    return { from, to: to!, filters }
   }
+  const sectionAt = groupKey(queue, ANY_HASH).length
+  const rankAt = rowKey(queue, 'job').length
+  const isNotJob: RowFilter = { key: [{ at: sectionAt, length: 1, to: Section.retriesWithSlot }] }
+  const isMalformed = { ...LISTED, key: [{ at: rankAt, length: 2, from: rankOf(-PRIORITY_MAX - 1) }] }
+  const [keyed, halt, plain, claimed] = await countRows(
+    store,
+    [
+      range('group', isNotJob, ...stateFilters(sectionAt + 2, nowMs)),
+      range('halt', {}),
+      range('job', isMalformed, ...stateFilters(rankAt, nowMs)),
+      range('run', LISTED),
+    ],
+    options,
+  )
+  const tally = new JobTally(store, queue, nowMs, options)
+  for (const [, , , waiting, , delayed] of [keyed!, plain!]) tally.addCounted(waiting!, delayed!)
+  for (const { rows } of [...keyed!, ...plain!, ...claimed!]) for (const row of rows) await tally.add(row)
+  return { ...tally.counts, isPaused: halt![0]!.count > 0 }
+}
+
+/** Restates `isExpired` and `isDue` for the store. `positionAt` is the offset of the queue position in the keys. */
+function stateFilters(positionAt: number, nowMs: number): RowFilter[] {
+  const dueAt = { at: positionAt + `${rankOf(0)}\0`.length, length: TIME_DIGITS }
+  const futureMs = Math.floor(nowMs) + 1
+  const future = futureMs.toString(16).padStart(TIME_DIGITS, '0')
+  const isPast = { ...dueAt, from: '0', to: future }
+  const expired = {
+    header: [
+      { after: '"expiresAt":', to: Math.ceil(nowMs) },
+      { after: '"begun":', to: 1 },
+    ],
+  }
+  const debounced = { ...LISTED, key: [isPast], header: [{ after: '"debounce":' }] }
+  const waiting = { key: [isPast], minimumOf: dueAt }
+  const addedByFastClock = { ...LISTED, header: [{ after: '"addedAt":', from: futureMs }] }
+  const delayed = { key: [{ ...dueAt, from: future, to: 'g' }] }
+  return [expired, debounced, waiting, addedByFastClock, delayed, LISTED]
 }
 
 /** Accumulates the counts of one queue. Expired jobs are left out. */
-export class JobTally {
-  readonly counts = { waiting: 0, delayed: 0, running: 0, failed: 0, oldestWaitMs: 0 }
-  readonly #store: KeyValueStore
+class JobTally {
+  readonly counts = { waiting: 0, delayed: 0, running: 0, oldestWaitMs: 0 }
+  readonly #store: CountingStore
+  readonly #queue: string
   readonly #nowMs: number
   readonly #options: ReadOptions | undefined
   /** Caches whether each session still exists. */
   readonly #isAliveBySession = new Map<string, boolean>()
-  readonly #queue: string
-  readonly #limit: number | undefined
   #dueTimes: ReturnType<typeof readDueTimes> | undefined
 
-  /** `limit` is the number of jobs after which the caller stops. */
-  constructor(
-    { store, runtime }: BlockContext,
-    queue: string,
-    { limit, ...options }: ReadOptions & Pick<ScanLimits, 'limit'>,
-  ) {
+  constructor(store: CountingStore, queue: string, nowMs: number, options: ReadOptions | undefined) {
     this.#store = store
-    this.#nowMs = runtime.clock.wallMs()
-    this.#options = options
     this.#queue = queue
-    this.#limit = limit
+    this.#nowMs = nowMs
+    this.#options = options
   }
 
-  /**
-   * Adds one row to the counts, and returns false if it is neither a job nor a dead letter. The row's kind must be in
-   * `COUNTED_KINDS`. Its value may be truncated to `PEEK_BYTES`.
-   */
-  async add(row: StoredRow): Promise<boolean> {
+  addCounted({ count, minimum }: RowCount, delayed: RowCount): void {
+    this.counts.delayed += delayed.count
+    if (minimum !== undefined) this.#addWaiting(count, Number.parseInt(text(minimum), 16))
+  }
+
+  /** Adds a `group`, `job` or `run` row, whose value may be truncated to `PEEK_BYTES`. */
+  async add(row: StoredRow): Promise<void> {
     const { counts } = this
     const kind = kindOf(row.key)
-    if (kind === 'dead') {
-      counts.failed++
-      return true
-    }
     const position = positionOf(row.key)
-    // A `group` row without a queue position is not a job: it holds a job key's state or concurrency slot. A row of any
-    // other kind without a position is malformed, and counts as a job until a worker dead-letters it.
-    if (position === undefined && kind === 'group') return false
+    // A `group` row without a queue position is not a job. A row of any other kind without a position is malformed, and
+    // counts as a job until a worker dead-letters it.
+    if (position === undefined && kind === 'group') return
     const job = peekJob(row.value)
     let debouncedTo = 0
     if (job.debounce !== undefined && position !== undefined) {
-      this.#dueTimes ??= readDueTimes(this.#store, this.#queue, { ...this.#options, limit: this.#limit })
+      this.#dueTimes ??= readDueTimes(this.#store, this.#queue, this.#options)
       debouncedTo = (await this.#dueTimes)(position.id, job.debounce)
     }
     // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
     const hasStarted = kind === 'run' && debouncedTo === 0 && !job.isRecovering
     if (hasStarted && (await this.#isAlive(withoutLabel(row).holder.session))) {
       counts.running++
-      return true
+      return
     }
-    if (kind !== 'run' && isExpired(job, this.#nowMs)) return false
+    if (kind !== 'run' && isExpired(job, this.#nowMs)) return
     const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo)
-    if (!isDue({ ...job, dueAt }, this.#nowMs)) counts.delayed++
-    else {
-      counts.waiting++
-      counts.oldestWaitMs = Math.max(counts.oldestWaitMs, this.#nowMs - dueAt)
-    }
-    return true
+    if (isDue({ ...job, dueAt }, this.#nowMs)) this.#addWaiting(1, dueAt)
+    else counts.delayed++
+  }
+
+  #addWaiting(count: number, oldestDueAt: number): void {
+    this.counts.waiting += count
+    this.counts.oldestWaitMs = Math.max(this.counts.oldestWaitMs, this.#nowMs - oldestDueAt)
   }
 
   async #isAlive(session: string): Promise<boolean> {

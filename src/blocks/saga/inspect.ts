@@ -2,6 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { described } from '../../foundation/text/described.ts'
+import { countRange } from '../../ports/key-value/count-rows.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -14,13 +15,14 @@ import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { readPage } from '../core/rows/read-pages.ts'
-import { countJobs } from '../queue/job-counts.ts'
+import { countUnfinished } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
-import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
-import { isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
+import { type FoundRun, newestRuns, runsById, usesIndex } from './storage/find-runs.ts'
+import { entryKey, isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
 import {
   awaitsRepair,
   identityOf,
@@ -201,6 +203,19 @@ export async function recentFailures(
   return failures
 }
 
+/** Counts the runs that `recentFailures` lists. */
+export async function countFailures(
+  context: BlockContext,
+  saga: string,
+  { sinceMs, ...call }: ReadOptions & { readonly sinceMs: number },
+): Promise<number> {
+  const limit = Number.POSITIVE_INFINITY
+  if (!(await usesIndex(context, { saga, lists: ['failed'], limit, call })))
+    return (await recentFailures(context, saga, { ...call, sinceMs, limit })).length
+  const from = entryKey(saga, undefined, 'failed', positionOf(Math.max(0, sinceMs), ''))
+  return countRange(context.store, { ...prefixRange(entryKey(saga, undefined, 'failed')), from }, call)
+}
+
 const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
   (state === undefined || saga.state === state) && (key === undefined || saga.key === key)
 
@@ -265,30 +280,26 @@ export interface OpenSagas {
   oldestWaitMs: number
 }
 
-interface SampleLimits {
-  /** Counts only the sagas with these names. */
-  readonly only?: readonly string[]
-  readonly queuesMax: number
-  readonly perQueue: { readonly limit: number; readonly bytesMax: number }
-}
-
 /**
  * Counts the sagas that have not ended, by name, from their internal queues. Each saga name has one queue per version,
- * and one for stuck sagas.
+ * and one for stuck sagas. `only` restricts the result to these names.
  */
 export async function countOpenSagas(
   context: BlockContext,
-  { only, queuesMax, perQueue }: SampleLimits,
   options: ReadOptions,
+  only?: readonly string[],
 ): Promise<Map<string, OpenSagas>> {
   const sagas = new Map<string, OpenSagas>()
-  let queues = 0
-  for await (const name of listNames(context.store, '+queue\0+', options)) {
+  const queues = readConcurrently(listNames(context.store, '+queue\0+', options), async (name) => {
     const parts = parseQueueName(`+${name}`)
-    if (parts === undefined || only?.includes(parts.saga) === false) continue
+    if (parts === undefined || only?.includes(parts.saga) === false) return undefined
+    return { parts, counts: await countUnfinished(context, `+${name}`, options) }
+  })
+  for await (const queue of queues) {
+    if (queue === undefined) continue
+    const { parts, counts } = queue
     const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
     sagas.set(parts.saga, sum)
-    const counts = await countJobs(context, `+${name}`, options, perQueue)
     if (parts.isStuck) sum.stuck += counts.delayed + counts.waiting
     else {
       sum.due += counts.waiting
@@ -296,7 +307,6 @@ export async function countOpenSagas(
       sum.waiting += counts.delayed
       sum.oldestWaitMs = Math.max(sum.oldestWaitMs, counts.oldestWaitMs)
     }
-    if (++queues === queuesMax) break
   }
   return sagas
 }

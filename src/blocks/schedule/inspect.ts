@@ -1,7 +1,12 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { type RunRecord, readRuns, readSchedule, type ScheduleState } from './schedule-rows.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
+import { readConcurrently } from '../core/rows/read-concurrently.ts'
+import { readPage } from '../core/rows/read-pages.ts'
+import { queueRange } from '../lock/waiter.ts'
+import { type RunRecord, readRun, readRuns, readSchedule, type ScheduleState } from './schedule-rows.ts'
 
 export interface ScheduleSummary extends ScheduleState {
   readonly name: string
@@ -20,6 +25,39 @@ export async function* scheduleNames(
     const [, name = '', part] = text(key).split('\0')
     if (part === 'next') yield name
   }
+}
+
+export interface ScheduleCheck {
+  readonly name: string
+  /** How long the schedule has been due. It is 0 during a run, unless no process declares the schedule any more. */
+  readonly overdueMs: number
+  /** Whether the last finished run has failed, or a row of the schedule is malformed. */
+  readonly hasFailed: boolean
+}
+
+/** Finds out for each schedule whether it was missed or has failed. */
+export function checkSchedules(
+  { store, runtime }: BlockContext,
+  options: ReadOptions,
+): AsyncIterable<ScheduleCheck> {
+  const hasCandidate = async (name: string): Promise<boolean> =>
+    (await readPage(store, queueRange('+election', `schedule/${name}`), { ...options, limit: 1 })).length > 0
+  return readConcurrently(scheduleNames(store, options), async (name) => {
+    try {
+      const nowMs = runtime.clock.wallMs()
+      const { dueAt = nowMs, count = 0, begunAt } = (await readSchedule(store, name, options)) ?? {}
+      const last = count === 0 ? undefined : (await readRun(store, name, count - 1, options)).record
+      const isRunning = begunAt !== undefined && (await hasCandidate(name))
+      return {
+        name,
+        overdueMs: isRunning ? 0 : Math.max(0, nowMs - dueAt),
+        hasFailed: last?.error !== undefined,
+      }
+    } catch (error) {
+      if (hasCode(error, 'corrupt')) return { name, overdueMs: 0, hasFailed: true }
+      throw error
+    }
+  })
 }
 
 /** Reads a schedule's state and recent runs. Returns undefined if the schedule does not exist. */

@@ -67,9 +67,10 @@ export async function readRun(
   store: KeyValueStore,
   name: string,
   count: number,
+  options?: CallOptions,
 ): Promise<{ readonly record: RunRecord | undefined; readonly row: Comparison }> {
   const key = rowKey(name, 'run', String(count % RUNS_KEPT))
-  const { value, version } = await store.get(key)
+  const { value, version } = await store.get(key, options)
   return { record: value && decode<RunRecord>(name, value), row: { key, version } }
 }
 

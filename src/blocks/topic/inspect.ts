@@ -1,10 +1,11 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
 import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
+import { countRange } from '../../ports/key-value/count-rows.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
-import { RowBudget } from '../core/rows/row-budget.ts'
+import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { hasStreams } from './event-store-topic.ts'
 import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
@@ -35,9 +36,8 @@ export interface GroupProcess {
   readonly share: number
 }
 
-/** Limits on how many of a group's dead letters and events are read. */
 interface GroupReadOptions extends ReadOptions {
-  readonly deadLettersMax?: number
+  /** Limits the events that are read to compute the lag of a group with a blocked key. */
   readonly eventsMax?: number
 }
 
@@ -128,7 +128,7 @@ export async function inspectTopic(
   name: string,
   limits: GroupReadOptions = {},
 ): Promise<TopicSummary> {
-  const { deadLettersMax: _deadLettersMax, eventsMax: _eventsMax, ...readOptions } = limits
+  const { eventsMax: _eventsMax, ...readOptions } = limits
   const extent = await log.extent(name)
   const groups: GroupState[] = []
   for await (const rows of groupRows(store, name, readOptions))
@@ -142,62 +142,35 @@ export interface GroupSample extends GroupState {
   readonly isExternal: boolean
 }
 
-interface SampleLimits {
-  readonly groupsMax: number
-  /** The maximum number of dead-letter rows that are read for all groups together. */
-  readonly rowsMax: number
-  readonly rowsPerGroupMax: number
-}
-
-/** Returns the consumer groups of all topics, at a bounded total cost. */
-export async function sampleGroups(
+/** Yields the consumer groups of all topics. */
+export function sampleGroups(
   store: KeyValueStore,
   log: EventLog,
-  { groupsMax, rowsMax, rowsPerGroupMax }: SampleLimits,
   options: ReadOptions,
-): Promise<GroupSample[]> {
-  const groups: { readonly rows: GroupRows; readonly extent: LogExtent }[] = []
-  for (const topic of await topicNames(store, options)) {
-    if (groups.length === groupsMax) break
-    const extent = await log.extent(topic)
-    for await (const rows of groupRows(store, topic, options))
-      if (groups.push({ rows, extent }) === groupsMax) break
+): AsyncIterable<GroupSample> {
+  async function* groups() {
+    for (const topic of await topicNames(store, options)) {
+      const extent = await log.extent(topic)
+      for await (const rows of groupRows(store, topic, options)) yield { rows, extent }
+    }
   }
-  const budget = new RowBudget(rowsMax, groups.length)
-  return budget.map(groups, rowsPerGroupMax, async ({ rows, extent }, max) => {
-    const state = await groupState(store, log, rows, extent, {
-      ...options,
-      deadLettersMax: max,
-      eventsMax: max,
-    })
-    budget.spend(state.deadLetters)
+  return readConcurrently(groups(), async ({ rows, extent }) => {
+    const state = await groupState(store, log, rows, extent, options)
     const { value } = await store.get(rows.position(0), options)
     const isExternal = value !== undefined && positionFromText(text(value)).length > extent.end.length
     return { ...state, topic: rows.topic, isExternal }
   })
 }
 
-/**
- * Counts each topic's outbox dead letters. `rowsMax` limits the rows read in total, and `rowsPerGroupMax` those read
- * per topic.
- */
-export async function sampleOutbox(
+/** Counts each topic's outbox dead letters. */
+export const sampleOutbox = (
   store: KeyValueStore,
-  { groupsMax, rowsMax, rowsPerGroupMax }: SampleLimits,
   options: ReadOptions,
-): Promise<{ readonly topic: string; readonly deadLetters: number }[]> {
-  const samples: { readonly topic: string; deadLetters: number }[] = []
-  for await (const topic of outboxTopicNames(store, options))
-    if (samples.push({ topic, deadLetters: 0 }) === groupsMax) break
-  const budget = new RowBudget(rowsMax, samples.length)
-  for (const sample of samples) {
-    const limit = budget.next(rowsPerGroupMax)
-    for await (const _ of store.range(outboxDeadLetterRange(sample.topic), { ...options, limit }))
-      sample.deadLetters++
-    budget.spend(sample.deadLetters)
-  }
-  return samples
-}
+): AsyncIterable<{ readonly topic: string; readonly deadLetters: number }> =>
+  readConcurrently(outboxTopicNames(store, options), async (topic) => ({
+    topic,
+    deadLetters: await countRange(store, outboxDeadLetterRange(topic), options),
+  }))
 
 async function* groupRows(
   store: KeyValueStore,
@@ -212,7 +185,7 @@ async function groupState(
   log: EventLog,
   rows: GroupRows,
   extent: LogExtent,
-  { deadLettersMax, eventsMax, ...readOptions }: GroupReadOptions,
+  { eventsMax, ...readOptions }: GroupReadOptions,
 ): Promise<GroupState> {
   const names = new Map<string, string>()
   const slotCounts = new Map<string, number>()
@@ -227,9 +200,7 @@ async function groupState(
     else if (kind === 'owner') slotCounts.set(text(row.value), (slotCounts.get(text(row.value)) ?? 0) + 1)
   }
   const processes = [...names].map(([id, name]) => ({ name, share: slotCounts.get(id) ?? 0 }))
-  let deadLetters = 0
-  for await (const _ of store.range(rows.deadLetters, { ...readOptions, limit: deadLettersMax }))
-    deadLetters++
+  const deadLetters = await countRange(store, rows.deadLetters, readOptions)
   const lag = await lagOf(store, log, rows, extent, { ...readOptions, ...(eventsMax && { eventsMax }) })
   // Replayed dead letters count toward the lag until they are handled.
   const events = lag.events + pendingAtMs.length

@@ -1,9 +1,11 @@
 import type { Command } from 'commander'
+import { errorText } from '../../blocks/core/error-text.ts'
 import { keyspacesOf } from '../../cluster/wire/node-status.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type GlobalOptions, localCluster, storeElsewhere } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -55,7 +57,11 @@ async function localStatus(context: CommandContext, options: StatusOptions): Pro
   context.exitCode = statusExitCode(found, options)
   if (options.json) return writeJson(context, { nodes: found })
   await writeTable(context, found)
-  sayBelowTable(context, [...overviewNotices(found), { text: overviewSummary(found), tone: 'quiet' }])
+  sayBelowTable(context, [
+    ...overviewNotices(found),
+    ...(await checkSchedules(context, options)),
+    { text: overviewSummary(found), tone: 'quiet' },
+  ])
 }
 
 async function remoteStatus(context: CommandContext, options: StatusOptions): Promise<void> {
@@ -63,7 +69,27 @@ async function remoteStatus(context: CommandContext, options: StatusOptions): Pr
   context.exitCode = statusExitCode(found, options)
   if (options.json) return writeJson(context, { nodes: found })
   await writeTable(context, found)
-  sayBelowTable(context, [...remoteNotices(found), ...overviewNotices(found), remoteSummary(found)])
+  sayBelowTable(context, [
+    ...remoteNotices(found),
+    ...overviewNotices(found),
+    ...(await checkSchedules(context, options)),
+    remoteSummary(found),
+  ])
+}
+
+/** Reports missed and failed schedules, unless the cluster is unavailable, which the other lines explain. */
+async function checkSchedules(context: CommandContext, options: StatusOptions): Promise<Cell[]> {
+  if (context.exitCode === exitCodes.unavailable) return []
+  const timeoutMs = Math.min(options.timeoutMs, STATUS_TIMEOUT_MS)
+  // Imported lazily, so that the help does not load the blocks.
+  const { scheduleNotices } = await import('./schedule-notices.ts')
+  try {
+    return await withStore(context, { ...options, timeoutMs }, 'status', (store) =>
+      scheduleNotices({ store, runtime: nodeTime }, { consistency: 'eventual', timeoutMs }),
+    )
+  } catch (error) {
+    return [{ text: `the schedules were not checked: ${errorText(error)}`, tone: 'quiet' }]
+  }
 }
 
 export function statusExitCode(

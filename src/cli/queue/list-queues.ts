@@ -1,6 +1,6 @@
-import { Dure } from '../../app/dure.ts'
-import { type PerKey, type QueueSummary, queueNames, readPerKey } from '../../blocks/queue/inspect.ts'
+import { countQueues, type PerKey, type QueueSummary, readPerKey } from '../../blocks/queue/inspect.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -10,11 +10,10 @@ import type { GlobalOptions } from '../options.ts'
 export async function listQueues(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const queues = await withStore(context, options, 'queue list', async (store) => {
-    const dure = new Dure(store)
     const found: (QueueSummary & { readonly perKey?: PerKey })[] = []
-    for await (const name of queueNames(store, { timeoutMs })) {
-      const perKey = await readPerKey(store, name, { timeoutMs })
-      found.push({ name, ...(await dure.queue(name).count({ timeoutMs })), ...(perKey && { perKey }) })
+    for await (const queue of countQueues({ store, runtime: nodeTime }, { timeoutMs })) {
+      const perKey = await readPerKey(store, queue.name, { timeoutMs })
+      found.push({ ...queue, ...(perKey && { perKey }) })
     }
     return found
   })
@@ -22,7 +21,7 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
     for (const queue of queues) await writeJson(context, queue)
     return
   }
-  if (queues.length === 0) return say(context, 'no queue has jobs')
+  if (queues.length === 0) return say(context, 'no queue has jobs or a worker')
   const hasLimits = queues.some(({ perKey }) => perKey !== undefined)
   const counted = ['WAITING', 'DELAYED', 'RUNNING', 'FAILED', 'LONGEST WAIT']
   const titles = ['QUEUE', ...counted, ...(hasLimits ? ['PER KEY'] : []), '']

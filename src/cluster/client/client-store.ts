@@ -3,6 +3,8 @@ import type { GroupId } from '../../foundation/ids.ts'
 import type { MemberReplicas, SurveyRequest } from '../../ports/cluster/replica-survey.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import { claimOptimistically } from '../../ports/key-value/claim-rows.ts'
+import type { CountedRange, CountResult } from '../../ports/key-value/count.ts'
+import { countByScan } from '../../ports/key-value/count-rows.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -37,6 +39,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../wire/protocol-version.ts'
 import type { Client } from './client.ts'
 import { plainLevel } from './consistency-requirements.ts'
+import { countOnNode } from './count-on-node.ts'
 import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
 import { isRefusal } from './is-refusal.ts'
@@ -195,6 +198,10 @@ export class ClientStore implements KeyValueStore {
 
   range(range: KeyRange, options: RangeOptions = {}): AsyncGenerator<StoredRow, void, undefined> {
     return this.partialRange(range, options)
+  }
+
+  async count(ranges: readonly CountedRange[], options?: ReadOptions): Promise<CountResult> {
+    return (await countOnNode(this.#first, ranges, options)) ?? countByScan(this, ranges, options)
   }
 
   /**

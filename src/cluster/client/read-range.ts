@@ -10,10 +10,12 @@ import type { RunCall } from './run-call.ts'
 const PAGE_ROWS = 1_000
 const RENEWAL_MS_MAX = 5_000
 
-/** Options for a range read that is one part of a scan over several partitions. */
+/** Options for a range read that is one part of a scan over several partitions, or of a count. */
 export interface PartOptions {
   readonly firstPageSize?: number | undefined
   readonly views?: OpenViews | undefined
+  /** The field `count` of each request. */
+  readonly count?: string | undefined
 }
 
 type PagedOptions = RangeOptions &
@@ -51,6 +53,7 @@ export async function* readRange(
     sendsHints,
     valueBytesMax,
     withExpiry,
+    count,
   } = options
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
@@ -73,6 +76,7 @@ export async function* readRange(
         ...(sendsHints && valueBytesMax !== undefined && { valueBytesMax }),
         ...(sendsHints && limit === left && { isLastPage: true }),
         ...(withExpiry && { withExpiry }),
+        ...(count !== undefined && { count }),
       }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot

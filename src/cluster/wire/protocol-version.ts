@@ -15,6 +15,7 @@
  * | 10 | claims; range requests that truncate values or need no further page |
  * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
  * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests; TTLs in leaderless keyspaces and in range responses |
+ * | 13 | range requests that count rows |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -24,7 +25,7 @@
  * the data directory (`cluster/storage/identity/identity.ts`).
  */
 export const PROTOCOL_VERSION_MIN = 2
-export const PROTOCOL_VERSION_MAX = 12
+export const PROTOCOL_VERSION_MAX = 13
 /** The first version with partitions. Partition groups start at this version. */
 export const PARTITIONS_VERSION = 6
 /** The first version with `requirements` in reads and writes, and with gossip. */
@@ -46,3 +47,5 @@ export const KEYSPACE_REMOVAL_VERSION = 11
 export const SELF_HEALING_VERSION = 12
 /** The first protocol version with TTLs in leaderless keyspaces, and with `withExpiry` in range requests. */
 export const EXPIRY_VERSION = 12
+/** The first protocol version with `count` in range requests. */
+export const COUNT_VERSION = 13

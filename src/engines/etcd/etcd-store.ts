@@ -2,6 +2,8 @@ import { DureError } from '../../foundation/errors.ts'
 import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import { type ClaimRuntime, claimOptimistically } from '../../ports/key-value/claim-rows.ts'
+import type { CountedRange, CountResult } from '../../ports/key-value/count.ts'
+import { countByScan } from '../../ports/key-value/count-rows.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -22,6 +24,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { SingleWrites } from '../../ports/key-value/single-write.ts'
+import { validateRowCount } from '../../ports/key-value/validate-row-count.ts'
 import {
   validateCallOptions,
   validateCommitOptions,
@@ -37,6 +40,7 @@ import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import { Call, Calls } from '../core/call.ts'
 import { Connections } from './connection/connections.ts'
+import { countKeys } from './count.ts'
 import { Keys } from './keys.ts'
 import { LeaseKeeper } from './lease/lease-keeper.ts'
 import { Leases } from './lease/leases.ts'
@@ -158,6 +162,14 @@ export class EtcdStore implements KeyValueStore {
 
   range(range: KeyRange, options?: RangeOptions): AsyncIterable<StoredRow> {
     return this.#range(range, options)
+  }
+
+  async count(ranges: readonly CountedRange[], options?: ReadOptions): Promise<CountResult> {
+    validateRowCount(ranges, options)
+    return (
+      (await countKeys(this.#rpc, this.#calls, this.#keys, ranges, options)) ??
+      countByScan(this, ranges, options)
+    )
   }
 
   async commit(transaction: Transaction, options?: CallOptions): Promise<CommitResult> {

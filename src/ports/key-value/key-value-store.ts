@@ -2,6 +2,7 @@ import type { MemberReplicas, SurveyRequest } from '../cluster/replica-survey.ts
 import type { CallOptions } from './call-options.ts'
 import type { ClaimRequest, ClaimResult } from './claim.ts'
 import type { Comparison } from './comparison.ts'
+import type { CountedRange, CountResult } from './count.ts'
 import type { Cursor } from './cursor.ts'
 import type { Guarantees } from './guarantees.ts'
 import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from './keyspace-removal.ts'
@@ -121,6 +122,18 @@ export interface KeyValueStore extends AsyncDisposable {
    * Guarantee: with `consistency: 'strong'` (the default) the snapshot is linearizable.
    */
   range(range: KeyRange, options?: RangeOptions): AsyncIterable<StoredRow>
+
+  /**
+   * Counts the rows of up to 16 ranges where they are stored. The ranges must be in key order, and must not overlap.
+   *
+   * ```ts
+   * const [[all]] = await store.count([{ from: utf8('order/'), to: utf8('order0'), filters: [{}] }])
+   * ```
+   *
+   * Guarantee: the same as one `range` from the start of the first range to the end of the last, which is also the
+   * permission that it needs. If a store omits this method, Dure emulates it with that scan.
+   */
+  count?(ranges: readonly CountedRange[], options?: ReadOptions): Promise<CountResult>
 
   /**
    * Applies a transaction atomically: if all comparisons hold, all operations are applied; otherwise none is. A failed

@@ -1,5 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
+import type { CountedRange, CountResult } from '../../ports/key-value/count.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type * as Port from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
@@ -80,6 +81,10 @@ export class ProcessStore implements Port.KeyValueStore {
       next = await this.#call(() => rows.next())
     )
       yield next.value
+  }
+
+  count(ranges: readonly CountedRange[], options?: Port.ReadOptions): Promise<CountResult> {
+    return this.#read(() => this.#store.count(ranges, options))
   }
 
   cursor(options?: Port.CallOptions): Promise<Cursor> {

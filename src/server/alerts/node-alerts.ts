@@ -1,9 +1,10 @@
+import { countDeadLetters } from '../../blocks/queue/job-counts.ts'
+import { readQueues } from '../../blocks/queue/read-queues.ts'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
-import { blockMetrics } from '../../metrics/block-metrics.ts'
+import { blockMetrics, LOCAL_READ } from '../../metrics/block-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
 const POLL_MS = 5_000
 /** A problem must last this long before it is reported, so that elections and restarts cause no alerts. */
@@ -113,7 +114,16 @@ export class NodeAlerts {
       if (count > (this.#deadLetters.get(where) ?? 0))
         this.#notify(`${where} has dead letters: see dure dead-letter list ${name}`)
     }
-    for (const { name, failed } of await readQueueStatistics(this.#store)) note(`queue ${name}`, name, failed)
+    try {
+      const queues = readQueues(this.#store, LOCAL_READ, async (name, store) => ({
+        name,
+        count: await countDeadLetters(store, name, LOCAL_READ),
+      }))
+      for await (const { name, count } of queues) note(`queue ${name}`, name, count)
+    } catch {
+      // The node cannot read its store yet. The next poll compares with the last complete one.
+      return
+    }
     const metrics = await blockMetrics({ store: this.#store, runtime: nodeTime }, { only: ['topics'] })
     for (const { name, value, labels: { group, topic } = {} } of metrics) {
       if (name === 'dure_group_dead_letters') note(`group ${group} of topic ${topic}`, group, value)

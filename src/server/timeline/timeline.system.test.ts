@@ -9,7 +9,6 @@ import type { Raft } from '../../protocols/raft/raft.ts'
 import { sampleLists } from '../api/console/sample-lists.ts'
 import { readBlockStatistics } from './block-statistics.ts'
 import { Latencies } from './latencies.ts'
-import { readQueueStatistics } from './queue-statistics.ts'
 import { Timeline } from './timeline.ts'
 
 let nowMs = 1_000
@@ -147,38 +146,33 @@ test('lists that are slow to read do not delay the totals', async () => {
   expect(kept.read().lists).toHaveLength(1)
 })
 
-test('a total that stopped at its limit is marked as a lower bound', async () => {
+test('a total is a lower bound only if its rows could not be read', async () => {
   await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
   const mails = dure.queue('mails')
   await Promise.all(Array.from({ length: 1_000 }, () => mails.add('a job')))
   expect(await readBlockStatistics(dure.store)).toMatchObject({ jobs_waiting: 1_000, lower_bounds: [] })
   await mails.add('one more')
   expect(await readBlockStatistics(dure.store)).toMatchObject({
-    jobs_waiting: 1_000,
-    lower_bounds: ['jobs_waiting'],
+    jobs_waiting: 1_001,
+    lower_bounds: [],
   })
+  vi.spyOn(dure.store as ReferenceStore, 'count').mockRejectedValue(new Error('no leader'))
+  expect((await readBlockStatistics(dure.store)).lower_bounds).toEqual(['jobs_waiting', 'dead_letters'])
 })
 
 test('many small queues are counted with a few reads', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const dure = new Dure(store)
   for (let queue = 0; queue < 50; queue++) await dure.queue(`queue-${queue}`).add('a job')
-  const range = vi.spyOn(store, 'range')
+  const [range, count] = [vi.spyOn(store, 'range'), vi.spyOn(store, 'count')]
   expect(await readBlockStatistics(store)).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
-  expect(range.mock.calls.length).toBeLessThan(20)
+  expect(range.mock.calls.length + count.mock.calls.length).toBeLessThan(20)
 })
 
-test('a backlog that is too large for one scan does not hide the queues behind it', async () => {
+test('a backlog with large jobs does not hide the queues behind it', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const dure = new Dure(store)
   for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
   await dure.queue('mails').add('a job')
-  expect(await readQueueStatistics(store)).toMatchObject([{ waiting: 12 }, { waiting: 1 }])
-  // Simulate a store that ignores the `valueBytesMax` hint, so that counting jobs also reads all their data.
-  const range = store.range.bind(store)
-  store.range = (keys, options) => range(keys, { ...options, valueBytesMax: undefined })
-  expect(await readQueueStatistics(store)).toMatchObject([
-    { name: 'films', waiting: 6, failed: 0 },
-    { name: 'mails', waiting: 1, failed: 0 },
-  ])
+  expect(await readBlockStatistics(store)).toMatchObject({ jobs_waiting: 13, lower_bounds: [] })
 })

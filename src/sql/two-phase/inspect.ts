@@ -52,13 +52,13 @@ export async function listPending(
   return all
 }
 
-/** The time of the oldest unfinished transaction among the first `limit`, or undefined if there is none. */
+/** The time of the oldest unfinished transaction, or undefined if there is none. */
 export async function oldestPendingAtMs(
   store: KeyValueStore,
-  limit: number,
   options: ReadOptions,
 ): Promise<number | undefined> {
-  const timesMs: number[] = []
-  for await (const { decision } of decisions(store, options)) if (timesMs.push(decision.atMs) === limit) break
-  return timesMs.length === 0 ? undefined : Math.min(...timesMs)
+  let oldestMs: number | undefined
+  for await (const { decision } of decisions(store, options))
+    oldestMs = Math.min(oldestMs ?? decision.atMs, decision.atMs)
+  return oldestMs
 }

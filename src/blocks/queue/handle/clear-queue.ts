@@ -135,10 +135,11 @@ export async function removeQueue({ context, queue }: QueueRef, options?: CallOp
     }
   }
   await remove(leftovers, ['job', 'run'])
-  // Delete all other rows except the `callback` rows, which hold job outcomes that sagas still have to collect.
+  // Delete all other rows except the `callback` rows, which hold job outcomes that sagas still have to collect, and
+  // the `consumer` rows, which their workers delete.
   for await (const page of pagesOfKeys(context, prefixRange(utf8(`+queue\0${queue}\0`)), options))
     await remove(
-      page.filter((key) => kindOf(key) !== 'callback'),
+      page.filter((key) => kindOf(key) !== 'callback' && kindOf(key) !== 'consumer'),
       ['job', 'run', 'group'],
     )
 }

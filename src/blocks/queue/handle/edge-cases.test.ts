@@ -152,7 +152,7 @@ test.each([60_000, 0])(
       const last = (await watched).at(-1)
       expect(last).toMatchObject({ state: 'done', ...(keepMs > 0 && { result: 'file.csv', progress: 100 }) })
       await sleep(keepMs + 1_000)
-      expect(await kindsIn(store)).toEqual([])
+      expect(await kindsIn(store)).toEqual(['consumer'])
     }),
 )
 
@@ -223,5 +223,5 @@ test('the largest batch can report progress and be confirmed', () =>
     for (const job of added) await job.result()
     expect(await queue.get(added[0]!.id).state()).toMatchObject({ state: 'done', progress: 'sent' })
     await sleep(61_000)
-    expect(await kindsIn(store)).toEqual([])
+    expect(await kindsIn(store)).toEqual(['consumer'])
   }))

@@ -66,7 +66,7 @@ test('the concurrency limit holds across workers, is used in full, and leaves no
     const kinds = new Set<string>()
     for await (const { key } of store.range(prefixRange(utf8('+queue\0'))))
       kinds.add(text(key).split('\0')[2]!)
-    expect([...kinds]).toEqual(['end', 'limits'])
+    expect([...kinds]).toEqual(['consumer', 'end', 'limits'])
   }))
 
 test('with concurrency 1, a retry keeps its place, and a dead letter releases it', () =>

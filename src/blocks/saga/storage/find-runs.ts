@@ -82,20 +82,22 @@ export async function* runsById(context: BlockContext, query: RunQuery): AsyncGe
   })
 }
 
+/** Monitoring polls the failures, so an incomplete index is better for them than a long scan. */
+export const usesIndex = async (context: BlockContext, query: RunQuery): Promise<boolean> =>
+  (await canUseIndex(context, query)) ||
+  (query.lists.includes('failed') && (await hasManyRuns(context.store, query)))
+
 /** Yields the runs in the lists, newest first. */
 export async function* newestRuns(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
   const { store } = context
-  // Monitoring polls the failures, so an incomplete index is better for them than a long scan.
-  const usesIndex =
-    (await canUseIndex(context, query)) ||
-    (query.lists.includes('failed') && (await hasManyRuns(store, query)))
-  const source = usesIndex ? await withWoken(context, query) : query
+  const isIndexed = await usesIndex(context, query)
+  const source = isIndexed ? await withWoken(context, query) : query
   for (let { after, limit } = query; ; limit *= 2) {
     limit = Math.min(limit, RUNS_PER_READ)
-    const page = new Set(await (usesIndex ? readIndex : scanPositions)(store, { ...source, after, limit }))
+    const page = new Set(await (isIndexed ? readIndex : scanPositions)(store, { ...source, after, limit }))
     for await (const found of readRuns(store, query.saga, [...new Set([...page].map(idAt))], query.call))
       if (page.has(positionIn(query, found) ?? '')) yield found
-    if (!usesIndex || page.size < limit) return
+    if (!isIndexed || page.size < limit) return
     after = [...page].at(-1)
   }
 }

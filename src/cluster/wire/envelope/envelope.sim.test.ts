@@ -150,6 +150,7 @@ const anyRequest: fc.Arbitrary<Request> = fc.oneof(
       valueBytesMax: anyNumber,
       isLastPage: constant(true),
       withExpiry: constant(true),
+      count: fc.string(),
     },
     { requiredKeys: ['kind', 'from', 'to', 'limit', 'consistency', 'snapshot'] },
   ),

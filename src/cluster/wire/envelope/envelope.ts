@@ -125,6 +125,11 @@ export type Request =
       readonly isLastPage?: true
       /** Each value of the response begins with its expiry; see `prependExpiry`. From protocol version 12 on. */
       readonly withExpiry?: true
+      /**
+       * The ranges of `KeyValueStore.count`; see `count-codec.ts`. The node may replace the rows that are not listed
+       * with their subtotals, and `limit` then bounds the rows that it reads. From protocol version 13 on.
+       */
+      readonly count?: string
     }
   /**
    * Reads several keys. The `rows` response has the keys that exist, in request order. If not all keys were read, its

@@ -41,7 +41,7 @@ const OWN = 8
 const TRUNCATES = 16
 const LAST_PAGE = 32
 const WITH_EXPIRY = 64
-const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE | WITH_EXPIRY
+const COUNTS = 128
 /** Each item's array index is its code on the wire, so the order must never change. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
 const REPLICA_ACTIONS = [
@@ -97,13 +97,15 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
           (request.reverse ? REVERSE : 0) |
           (request.valueBytesMax === undefined ? 0 : TRUNCATES) |
           (request.isLastPage ? LAST_PAGE : 0) |
-          (request.withExpiry ? WITH_EXPIRY : 0),
+          (request.withExpiry ? WITH_EXPIRY : 0) |
+          (request.count === undefined ? 0 : COUNTS),
       )
       writer.bytes(request.from)
       if (request.to !== undefined) writer.bytes(request.to)
       writer.varint(request.limit)
       writer.varint(request.snapshot)
       if (request.valueBytesMax !== undefined) writer.varint(request.valueBytesMax)
+      if (request.count !== undefined) writer.text(request.count)
       return
     case 'get-many':
       writeHead(writer, REQUEST_GET_MANY, envelope)
@@ -227,7 +229,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
     }
     case REQUEST_RANGE: {
       const flags = reader.byte()
-      if (flags > RANGE_FLAGS || (flags & (STRONG | OWN)) === (STRONG | OWN)) {
+      if ((flags & (STRONG | OWN)) === (STRONG | OWN)) {
         reader.fail(`expected the flags and level of a range, found ${flags}`, 1)
       }
       return {
@@ -241,6 +243,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
         ...((flags & TRUNCATES) !== 0 && { valueBytesMax: reader.varint() }),
         ...((flags & LAST_PAGE) !== 0 && { isLastPage: true }),
         ...((flags & WITH_EXPIRY) !== 0 && { withExpiry: true }),
+        ...((flags & COUNTS) !== 0 && { count: reader.text() }),
       }
     }
     case REQUEST_GET_MANY: {

@@ -24,6 +24,7 @@ export interface RangeRequest {
   readonly revision?: number
   readonly serializable?: boolean
   readonly keysOnly?: boolean
+  readonly countOnly?: boolean
   /** Whether to return the keys in descending order. */
   readonly reverse?: boolean
   /** Omits keys that were last modified before this revision. etcd still reads them. */
@@ -34,6 +35,8 @@ export interface RangeResponse {
   readonly header: Header
   readonly pairs: readonly KeyValue[]
   readonly more: boolean
+  /** The number of keys in the range, whatever the limit. */
+  readonly count: number
 }
 
 /** One comparison of a transaction; a key that is not there has revision 0 and no value. */
@@ -83,13 +86,14 @@ export interface TransactionResponse {
 
 /**
  * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7, keys_only = 8,
- * min_mod_revision = 10 }`. A `sort_order` of 2 means descending. etcd sorts by key by default.
+ * count_only = 9, min_mod_revision = 10 }`. A `sort_order` of 2 means descending. etcd sorts by key by default.
  */
 export const encodeRange = (request: RangeRequest): Buffer =>
   writeRange(new MessageWriter(request.key.length), request).finish()
 
 function writeRange(writer: MessageWriter, request: RangeRequest): MessageWriter {
   if (request.minModRevision) writer.number(10, request.minModRevision)
+  if (request.countOnly === true) writer.number(9, 1)
   if (request.keysOnly === true) writer.number(8, 1)
   if (request.serializable === true) writer.number(7, 1)
   if (request.reverse === true) writer.number(5, 2)
@@ -177,13 +181,15 @@ export function decodeRange(message: Uint8Array): RangeResponse {
   const reader = new FieldReader(message)
   let header = noHeader
   let more = false
+  let count = 0
   const pairs: KeyValue[] = []
   while (reader.next()) {
     if (reader.field === 1) header = decodeHeader(reader.bytes)
     else if (reader.field === 2) pairs.push(decodeKeyValue(reader.bytes))
     else if (reader.field === 3) more = reader.isTrue
+    else if (reader.field === 4) count = reader.number
   }
-  return { header, pairs, more }
+  return { header, pairs, more, count }
 }
 
 const empty = new Uint8Array(0)

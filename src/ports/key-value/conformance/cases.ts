@@ -6,6 +6,7 @@ import { commitCases } from './commit-cases.ts'
 import { comparedRangeCases } from './compared-range-cases.ts'
 import { concurrencyCases } from './concurrency-cases.ts'
 import type { ConformanceCase } from './conformance-case.ts'
+import { countCases } from './count-cases.ts'
 import { faultCases } from './fault-cases.ts'
 import { getManyCases } from './get-many-cases.ts'
 import { leaseCases } from './lease-cases.ts'
@@ -39,6 +40,7 @@ export const cases: readonly ConformanceCase[] = [
   ...claimCases.map(ofSeveralKeys),
   ...rangeCases,
   ...reverseRangeCases,
+  ...countCases,
   ...callCases,
   ...concurrencyCases,
   ...watchCases,

@@ -11,6 +11,7 @@ const OPTIONS_AT = {
   delete: 1,
   update: 2,
   range: 1,
+  count: 1,
   commit: 1,
   claim: 1,
   cursor: 0,

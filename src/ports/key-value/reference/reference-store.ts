@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { ClaimRequest, ClaimResult } from '../claim.ts'
+import type { CountedRange, CountResult } from '../count.ts'
 import type { Cursor } from '../cursor.ts'
 import type { Guarantees } from '../guarantees.ts'
 import type {
@@ -19,7 +20,9 @@ import type {
   Written,
 } from '../key-value-store.ts'
 import type { Lease, LeaseOptions } from '../lease.ts'
+import { RowCounter, spanOf } from '../row-counter.ts'
 import { SingleWrites } from '../single-write.ts'
+import { validateRowCount } from '../validate-row-count.ts'
 import {
   validateCallOptions,
   validateClaim,
@@ -105,6 +108,13 @@ export class ReferenceStore implements KeyValueStore {
       // more of a value than it asked for.
       yield valueBytesMax === undefined ? row : { ...row, value: row.value.slice(0, valueBytesMax) }
     }
+  }
+
+  async count(ranges: readonly CountedRange[], options?: ReadOptions): Promise<CountResult> {
+    validateRowCount(ranges, options)
+    const counter = new RowCounter(ranges)
+    for (const row of await this.read(options, (model) => model.rows(spanOf(ranges)))) counter.add(row)
+    return counter.result
   }
 
   async commit(transaction: Transaction, options?: CallOptions): Promise<CommitResult> {

@@ -1,16 +1,13 @@
 import * as z from 'zod'
-import { type CountedQueue, countQueues, readPerKey } from '../../../blocks/queue/inspect.ts'
+import { countQueues, readPerKey } from '../../../blocks/queue/inspect.ts'
+import { countJobs, type JobCounts } from '../../../blocks/queue/job-counts.ts'
 import { nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
+import { takePage } from '../take-page.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
 
 const tag = 'queues'
 const pauseState = z.object({ paused: z.boolean() })
-
-/** Limits the rows that are read to count a queue's jobs. The limit applies to each queue and each kind of row. */
-const counting = { limit: 10_000, pageSize: 1_000 }
-/** A page of the queue list ends early once its queues have this many jobs in total, to limit the cost of counting. */
-const PAGE_JOBS_MAX = 30_000
 
 const queueSummary = z.object({
   name: z.string(),
@@ -20,7 +17,7 @@ const queueSummary = z.object({
   failed: z.int().meta({ description: 'Dead letters.' }),
   oldest_wait_ms: z.number().meta({ description: 'How long the oldest waiting job has been due.' }),
   paused: z.boolean(),
-  is_lower_bound: z.boolean().meta({ description: 'True if the queue has more jobs than were counted.' }),
+  is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
 const queuePage = pageOf(queueSummary)
 const queueDetails = queueSummary.extend({
@@ -30,21 +27,12 @@ export type QueueSummary = z.output<typeof queueSummary>
 export type QueuePage = z.output<typeof queuePage>
 export type QueueDetails = z.output<typeof queueDetails>
 
-const summaryOf = ({ isPaused, isPart, ...counts }: CountedQueue): QueueSummary => ({
+const summaryOf = (name: string, { isPaused, ...counts }: JobCounts): QueueSummary => ({
+  name,
   ...snakeCased(counts),
   paused: isPaused,
-  is_lower_bound: isPart,
+  is_lower_bound: false,
 })
-
-const EMPTY = {
-  waiting: 0,
-  delayed: 0,
-  running: 0,
-  failed: 0,
-  oldestWaitMs: 0,
-  isPaused: false,
-  isPart: false,
-}
 
 export const queueRoutes: readonly Route[] = [
   route({
@@ -52,19 +40,14 @@ export const queueRoutes: readonly Route[] = [
     method: 'GET',
     path: '/v1/queues',
     tag,
-    summary: 'Lists the queues by name, with the number of jobs in each state.',
+    summary: 'Lists the queues that have jobs, results or a worker, with the number of jobs in each state.',
     access: 'view',
     query: pageQuery.extend({ cursor: nameCursor }),
     response: queuePage,
     async handle({ dure, query, call }) {
-      const items: QueueSummary[] = []
-      let jobs = 0
-      for await (const queue of countQueues(contextOf(dure), { ...call, ...counting, after: query.cursor })) {
-        if (items.length === query.limit || jobs >= PAGE_JOBS_MAX) return { items, next: items.at(-1)!.name }
-        items.push(summaryOf(queue))
-        jobs += queue.waiting + queue.delayed + queue.running + queue.failed
-      }
-      return { items, next: null }
+      const queues = countQueues(contextOf(dure), call, query.cursor)
+      const { items, next } = await takePage(queues, query.limit, ({ name }) => name)
+      return { items: items.map((queue) => summaryOf(queue.name, queue)), next }
     },
   }),
   route({
@@ -77,11 +60,9 @@ export const queueRoutes: readonly Route[] = [
     params: queueParams,
     response: queueDetails,
     async handle({ dure, params: { queue }, call }) {
-      let counted: CountedQueue = { name: queue, ...EMPTY }
-      for await (const found of countQueues(contextOf(dure), { ...call, ...counting, only: queue }))
-        counted = found
+      const counts = await countJobs(contextOf(dure), queue, call)
       const perKey = await readPerKey(dure.store, queue, call)
-      return { ...summaryOf(counted), per_key: perKey && snakeCased(perKey) }
+      return { ...summaryOf(queue, counts), per_key: perKey && snakeCased(perKey) }
     },
   }),
   route({

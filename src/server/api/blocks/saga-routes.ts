@@ -2,6 +2,7 @@ import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { sendInTransaction } from '../../../blocks/saga/admin.ts'
 import {
+  countFailures,
   countOpenSagas,
   readSaga,
   readSagaPage,
@@ -31,11 +32,7 @@ import { type Route, route } from './route.ts'
 import { waitForEnd } from './wait-for-end.ts'
 
 const tag = 'sagas'
-/** The maximum number of saga runs that are counted for one page of the saga list, across all its sagas. */
-const COUNTED_RUNS_MAX = 20_000
-const QUEUES_PER_SAGA_MAX = 20
 const RECENT_MS = 24 * 3_600_000
-const COUNTED_FAILURES_MAX = 100
 
 export const sagaParams = z.strictObject({ saga: wideName('The name of the saga.') })
 const runId = identifier(
@@ -71,9 +68,9 @@ const sagaCounts = z.object({
   waiting: z.int().meta({ description: 'Waiting for a time or a signal.' }),
   stuck: z.int(),
   failed: z.int().meta({ description: 'Compensated after an error in the last 24 hours.' }),
-  has_more_failed: z.boolean().meta({ description: 'True if `failed` is a lower bound.' }),
+  has_more_failed: z.boolean().meta({ description: 'Always false, because `failed` is exact.' }),
   oldest_wait_ms: z.number(),
-  is_lower_bound: z.boolean().meta({ description: 'True if there may be more runs than were counted.' }),
+  is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
 const sagaPage = pageOf(sagaCounts)
 
@@ -184,27 +181,17 @@ export const sagaRoutes: readonly Route[] = [
         String,
       )
       if (only.length === 0) return { items: [], next }
-      const perQueue = {
-        limit: Math.ceil(COUNTED_RUNS_MAX / Math.max(2, only.length)),
-        bytesMax: Number.POSITIVE_INFINITY,
-      }
-      const open = await countOpenSagas(
-        contextOf(dure),
-        { only, queuesMax: QUEUES_PER_SAGA_MAX * only.length, perQueue },
-        call,
-      )
+      const context = contextOf(dure)
+      const open = await countOpenSagas(context, call, only)
+      const sinceMs = context.runtime.clock.wallMs() - RECENT_MS
       const items: SagaCounts[] = []
       for (const name of only) {
-        const counts = open.get(name) ?? NO_RUNS
-        const total = counts.due + counts.running + counts.waiting + counts.stuck
-        const { length } = await readFailures(dure, name, COUNTED_FAILURES_MAX + 1, call)
-        const failed = Math.min(length, COUNTED_FAILURES_MAX)
         items.push({
           name,
-          ...snakeCased(counts),
-          failed,
-          has_more_failed: length > failed,
-          is_lower_bound: total >= perQueue.limit,
+          ...snakeCased(open.get(name) ?? NO_RUNS),
+          failed: await countFailures(context, name, { ...call, sinceMs }),
+          has_more_failed: false,
+          is_lower_bound: false,
         })
       }
       return { items, next }

@@ -29,8 +29,6 @@ import { keyReused } from './idempotency.ts'
 import { type Route, type RouteRequest, route } from './route.ts'
 
 const tag = 'topics'
-/** The maximum numbers of dead letters and of events that are counted for each consumer group. */
-const counting = { deadLettersMax: 1_000, eventsMax: 1_000 }
 /** A page of the topic list ends early once its topics have this many consumer groups in total. */
 const PAGE_GROUPS_MAX = 50
 
@@ -65,9 +63,7 @@ const groupSummary = z.object({
   }),
   oldest_at_ms: z.number().optional().meta({ description: 'When the oldest unhandled event was published.' }),
   dead_letters: z.int(),
-  is_lower_bound: z
-    .boolean()
-    .meta({ description: 'True if there may be more dead letters than were counted.' }),
+  is_lower_bound: z.boolean().meta({ description: 'Always false, because `dead_letters` is exact.' }),
 })
 const topicSummary = z.object({
   name: z.string(),
@@ -164,7 +160,7 @@ async function summaryOf(
 ): Promise<TopicSummary> {
   const log = await logOf(dure.store, dure[internal].log, name, call)
   const [{ events, groups }, isExternal] = await Promise.all([
-    inspectTopic(dure.store, log, name, { ...call, ...counting }),
+    inspectTopic(dure.store, log, name, call),
     isInExternalLog(overview.store, log, name, call),
   ])
   return {
@@ -174,7 +170,7 @@ async function summaryOf(
     groups: groups.map(({ events: lag, ...group }) => ({
       ...snakeCased(group),
       lag,
-      is_lower_bound: group.deadLetters === counting.deadLettersMax,
+      is_lower_bound: false,
     })),
   }
 }

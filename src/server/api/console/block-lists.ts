@@ -12,16 +12,11 @@ import { readDatabases } from '../../../sql/replicas/inspect.ts'
 import { list, READING } from './list.ts'
 
 /**
- * Limits on the rows read per queue or consumer group (`ROWS_MAX`), and for all locks together (`LOCK_ROWS_MAX`). They
- * are low because an open dashboard repeats these reads on every poll.
+ * Limits on the events read per consumer group with a blocked key, and on the rows read for all locks together. They
+ * keep these lists small enough for the timeline.
  */
-const ROWS_MAX = 500
+const EVENTS_MAX = 500
 const LOCK_ROWS_MAX = 5_000
-/**
- * The number of rows fetched per range read when listing queues. One read can cover many short queues. A larger value
- * would waste work, because the node reads all the rows even if few are used.
- */
-const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
 
 const lockList = (kind: LockKind) =>
@@ -46,9 +41,8 @@ export const blockLists = {
       // Report a timestamp rather than an age, so that the response stays the same while nothing happens.
       const nowMs = nodeTime.clock.wallMs()
       const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => nowMs } }
-      const options = { ...READING, limit: ROWS_MAX, after, pageSize: QUEUE_PAGE_ROWS }
-      for await (const { oldestWaitMs, ...queue } of countQueues({ store, runtime }, options))
-        yield { ...queue, oldestAtMs: queue.waiting > 0 ? nowMs - oldestWaitMs : undefined }
+      for await (const { oldestWaitMs, ...queue } of countQueues({ store, runtime }, READING, after))
+        yield { ...queue, isPart: false, oldestAtMs: queue.waiting > 0 ? nowMs - oldestWaitMs : undefined }
     },
   }),
   topics: list({
@@ -58,7 +52,7 @@ export const blockLists = {
       for (const name of await topicNames(store, READING, { after })) yield { name }
     },
     async load(store, { name }) {
-      const options = { ...READING, deadLettersMax: ROWS_MAX, eventsMax: ROWS_MAX }
+      const options = { ...READING, eventsMax: EVENTS_MAX }
       const topic = await inspectTopic(store, new StoredEventLog(store, READING), name, options)
       const groups = topic.groups.map(({ name, members, events, oldestAtMs, deadLetters }) => ({
         name,

@@ -1,8 +1,10 @@
 import { concatBytes } from '../../../../foundation/bytes.ts'
-import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import type { KeyRange, StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { RowCounter, valueBytesOf } from '../../../../ports/key-value/row-counter.ts'
 import { type RowExpiry, remainingTtl } from '../../../../ports/key-value/row-expiry.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
+import { decodeCountedRanges, subtotalRow } from '../../../wire/envelope/count-codec.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import { prependExpiry } from '../../../wire/envelope/rows-codec.ts'
 import {
@@ -22,6 +24,8 @@ const PAGE_BYTES_MAX = 512 << 10
  * page can then require large reads.
  */
 const PAGE_READ_BYTES_MAX = 8 << 20
+/** The maximum rows counted for one page, which keeps a large count from stalling the event loop. */
+const PAGE_COUNTED_ROWS_MAX = 4_000
 
 /** A request whose result is read in pages. */
 export type PagedRequest = Extract<Request, { kind: 'range' | 'get-many' }>
@@ -49,8 +53,7 @@ export function servePage(
     return errorResponse('snapshot-expired', message)
   }
   const source = snapshot ?? table
-  const { rows, next } =
-    request.kind === 'range' ? readRange(source, request, logTimeMs) : readKeys(source, request.keys)
+  const { rows, next } = readPage(source, request, logTimeMs)
   if (next === undefined) {
     if (!isFirst) held.release(request.snapshot)
     return { status: 'rows', rows, next, snapshot: 0 }
@@ -61,6 +64,41 @@ export function servePage(
     return errorResponse('overloaded', message, { retryable: true, retryAfterMs: 250 })
   }
   return { status: 'rows', rows, next, snapshot: held.hold(table.freeze()) }
+}
+
+function readPage(source: Table | FrozenTable, request: PagedRequest, logTimeMs: () => number): ReadPage {
+  if (request.kind === 'get-many') return readKeys(source, request.keys)
+  return request.count === undefined
+    ? readRange(source, request, logTimeMs)
+    : countRange(source, request, request.count)
+}
+
+/** Counts only rows within the request's own bounds, because those are what its user was permitted to read. */
+function countRange(source: Table | FrozenTable, { from, to }: KeyRange, count: string): ReadPage {
+  const ranges = decodeCountedRanges(count)
+  const counter = new RowCounter(ranges)
+  const valueBytesMax = valueBytesOf(ranges)
+  const rows: StoredRow[] = []
+  let next: Uint8Array | undefined
+  let [readRows, readBytes, sizeBytes] = [0, 0, 0]
+  for (const row of source.scan(userRowKey(from), to === undefined ? userSpaceEnd : userRowKey(to))) {
+    const stored = storedRow(row)
+    if (
+      readRows++ === PAGE_COUNTED_ROWS_MAX ||
+      readBytes >= PAGE_READ_BYTES_MAX ||
+      sizeBytes >= PAGE_BYTES_MAX
+    ) {
+      next = stored.key
+      break
+    }
+    readBytes += stored.value.length
+    if (counter.add(stored)?.listedBytes === undefined) continue
+    // The client applies the filters to a listed row again, so it needs the header too.
+    const value = stored.value.subarray(0, valueBytesMax)
+    rows.push({ ...stored, value })
+    sizeBytes += stored.key.length + value.length
+  }
+  return { rows: [...rows, subtotalRow(counter.result)], next }
 }
 
 function readKeys(source: Table | FrozenTable, keys: readonly Uint8Array[]): ReadPage {
