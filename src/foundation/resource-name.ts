@@ -22,7 +22,7 @@ const KINDS_WITH_WIDE_NAMES: readonly string[] = ['queue', 'saga']
 export const isResourceName = (name: unknown, charactersMax = NAME_CHARACTERS_MAX): boolean =>
   typeof name === 'string' && name.length <= charactersMax && NAME.test(name)
 
-export const isWideName = (name: unknown): boolean => typeof name === 'string' && WIDE_NAME.test(name)
+const isWideName = (name: unknown): boolean => typeof name === 'string' && WIDE_NAME.test(name)
 
 /**
  * Throws `invalid` unless `name` is a valid name for its `kind`, which is the resource as the message names it: `queue`,
