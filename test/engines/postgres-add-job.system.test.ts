@@ -4,9 +4,10 @@ import { pathToFileURL } from 'node:url'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { identityOf, locationInId } from '../../src/blocks/queue/job-id.ts'
+import type { JobOptions } from '../../src/blocks/queue/job-options.ts'
 import { DATA_BYTES_MAX, decodeJob } from '../../src/blocks/queue/job-rows.ts'
 import { hashOf } from '../../src/blocks/queue/keys/group-rows.ts'
-import { type JobOptions, newJob } from '../../src/blocks/queue/new-jobs.ts'
+import { newJob } from '../../src/blocks/queue/new-jobs.ts'
 import { migrationSql } from '../../src/engines/postgres/migrate.ts'
 import { Staging } from '../../src/engines/postgres/write/staging.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
@@ -62,15 +63,22 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
   })
 
   const AWKWARD = '주문 "😀"\\\n'
+  // Keys of more than 128 UTF-16 code units are hashed.
+  const deduplications = [AWKWARD, '😀'.repeat(64), `${'😀'.repeat(64)}a`].flatMap((key) => [
+    { idempotencyKey: key },
+    { uniqueKey: key },
+  ])
   const cases = [undefined, AWKWARD].flatMap((key) =>
-    [undefined, AWKWARD].flatMap((idempotencyKey) =>
-      [{ priority: -9 }, { priority: 9, runAt: FUTURE_MS }, { runAt: 0 }].map(
-        (rest): JobOptions => ({ key, idempotencyKey, ...rest }),
-      ),
+    [{}, ...deduplications].flatMap((deduplication) =>
+      [
+        { priority: -9, name: AWKWARD, attempts: 10_000, backoffMs: 86_400_000 },
+        { priority: 9, runAt: FUTURE_MS, backoffMs: 0.5 },
+        { runAt: 0, backoffMs: 0 },
+      ].map((rest): JobOptions => ({ key, ...deduplication, ...rest })),
     ),
   )
   test.each([...cases.entries()])('it writes the rows of queue.add: %d %j', async (at, options) => {
-    const [queue, data] = [`rows-${at}`, JSON.stringify(AWKWARD)]
+    const [queue, data] = [`Rows_of.case:${at}`, JSON.stringify(AWKWARD)]
     const { key: group, priority = 0, idempotencyKey, runAt } = options
     const beforeMs = Date.now()
     const id = await addJob(await connect(), {
@@ -80,6 +88,10 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       priority: options.priority,
       idempotency_key: idempotencyKey,
       run_at: runAt === undefined ? undefined : new Date(runAt),
+      name: options.name,
+      attempts: options.attempts,
+      backoff: `${options.backoffMs} milliseconds`,
+      unique_key: options.uniqueKey,
     })
     const rows: StoredRow[] = []
     for await (const row of dure.store.range(prefixRange(utf8(`+queue\0${queue}\0`)))) rows.push(row)
@@ -112,6 +124,31 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     const state = await jobs.get('a').state()
     expect(state).toMatchObject({ state: 'delayed', data: 1 })
     expectSince(startMs, state!.dueAtMs! - 3_600_000)
+  })
+
+  test('a job without data has its own name and attempts, and holds its unique key until it ends', async () => {
+    const [client, jobs] = [await connect(), dure.queue('unique')]
+    const add = async (): Promise<string> =>
+      (
+        await client.query(
+          `select dure.add_job('unique', name => 'sync', attempts => 2, backoff => '0', unique_key => 'a') as id`,
+        )
+      ).rows[0].id
+    const [first, duplicate] = [await add(), await add()]
+    expect(await jobs.add(1, { uniqueKey: 'a' })).toMatchObject({ id: first, isDuplicate: true })
+    expect(await jobs.get(duplicate).state()).toBeUndefined()
+    const seen: unknown[] = []
+    const worker = await jobs.work(
+      ({ name, data }) => {
+        seen.push([name, data])
+        throw new Error('refused')
+      },
+      { attempts: 9, backoffMs: 3_600_000, onTrouble() {} },
+    )
+    await expect(jobs.get(first).result({ waitMs: 30_000 })).rejects.toMatchObject({ code: 'job-failed' })
+    await worker.close()
+    expect(seen).toEqual(Array(2).fill(['sync', undefined]))
+    expect(await jobs.get(await add()).state()).toMatchObject({ state: 'waiting' })
   })
 
   test('the jobs of a key run in the order of the calls', async () => {
@@ -154,7 +191,17 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
         code: '22023',
         message: expect.stringContaining(message),
       })
-    await expect(jobs.add(1, { key: 'a'.repeat(257) })).rejects.toMatchObject({ code: 'invalid' })
+    const longKey = '주'.repeat(4_096)
+    const bytesMax = DATA_BYTES_MAX + 2_048 - utf8(JSON.stringify(longKey)).length
+    await expect(addJob(client, { queue: 'limits', key: longKey, data: data(bytesMax + 2) })).rejects.toThrow(
+      `at most ${bytesMax}`,
+    )
+    await expect(jobs.add(JSON.parse(data(bytesMax + 2)), { key: longKey })).rejects.toThrow(
+      `at most ${bytesMax}`,
+    )
+    await addJob(client, { queue: 'limits', key: longKey, unique_key: longKey, data: data(bytesMax) })
+    for (const options of [{ key: `${longKey}a` }, { name: 'a'.repeat(129) }, { attempts: 10_001 }])
+      await expect(jobs.add(1, options)).rejects.toMatchObject({ code: 'invalid' })
     const largest = { data: data(DATA_BYTES_MAX), key: '주'.repeat(256), idempotency_key: '😀'.repeat(64) }
     const id = await addJob(client, { queue: 'limits', run_at: '-infinity', ...largest })
     await using _worker = await jobs.work(() => undefined)

@@ -20,7 +20,8 @@ const MALFORMED = expect.stringContaining('malformed')
 const logger = { warn() {}, error() {} }
 
 const dateOf = (ms: number | undefined): Date | null => (ms === undefined ? null : new Date(ms))
-const byId = (left: { id: string }, right: { id: string }): number => (left.id < right.id ? -1 : 1)
+const byId = (left: { id: string }, right: { id: string }): number =>
+  Buffer.compare(utf8(left.id), utf8(right.id))
 const fail = (): never => {
   throw new Error(AWKWARD)
 }
@@ -54,7 +55,9 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
         const expected = (await read()).sort(byId).map((job) => ({
           id: job.id,
           queue: queue.name,
+          name: job.name ?? null,
           key: job.key ?? null,
+          unique_key: job.uniqueKey ?? null,
           state: job.state,
           attempts: job.attempts,
           data: job.data ?? null,
@@ -78,7 +81,7 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       const queue = queueOf('idle')
       const [waiting, delayed, once, expired, cancelled] = await Promise.all(
         [
-          { priority: -9 },
+          { priority: -9, name: AWKWARD, uniqueKey: 'a'.repeat(200) },
           { delayMs: HOUR_MS, priority: 9 },
           { idempotencyKey: AWKWARD },
           { expiresInMs: 1 },
@@ -95,7 +98,9 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     test('running, retrying, skipped and dead-lettered jobs, and a replay', async () => {
       const queue = queueOf('busy')
       const ids = await Promise.all(
-        ['hang', 'retry', 'skip', 'dead-letter'].map(async (data) => (await queue.add(data, { key })).id),
+        ['hang', 'retry', 'skip', 'dead-letter'].map(
+          async (data) => (await queue.add(data, { key, name: data, uniqueKey: data })).id,
+        ),
       )
       const worker = await queue.work((job) => (job.data === 'hang' ? hang(job) : fail()), {
         concurrency: 4,
@@ -140,10 +145,26 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       const queue = queueOf('reused')
       await queue.add(1, { key, idempotencyKey: 'a' })
       await queue.get('a').cancel()
-      await queue.add(2, { key, idempotencyKey: 'a' })
+      await queue.add(undefined, { key, idempotencyKey: 'a' })
       await expectJobs(queue, { a: 'waiting' })
     })
   })
+
+  test.for([...['a', '주'.repeat(128), '😀'.repeat(64), `a${'😀'.repeat(63)}`].entries()])(
+    'a dead letter whose idempotency key names a later job has the id under which it is listed: %j',
+    async ([at, id]) => {
+      const queue = dure.queue(`displaced-${at}`)
+      await queue.add('old', { idempotencyKey: id })
+      const worker = await queue.work(fail, { attempts: 1 })
+      await expectJobs(queue, { [id]: 'failed' })
+      await worker.close()
+      // The key expires after a day.
+      await dure.store.delete(rowKey(queue.name, 'used', id))
+      await queue.add('new', { idempotencyKey: id })
+      const [letter] = await Array.fromAsync(queue.list({ state: 'failed' }))
+      await expectJobs(queue, { [id]: 'waiting', [letter!.id]: 'failed' })
+    },
+  )
 
   test('rows that no process has removed: the job of a dead worker is waiting, and an old outcome is gone', async () => {
     const url = await createDatabase(server.url)

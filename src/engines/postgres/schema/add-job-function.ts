@@ -6,6 +6,8 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
 // test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.
 const DATA_BYTES_MAX = 1_000_000
+/** A longer key counts toward the limit of the data. */
+const RESERVED_KEY_BYTES = 2_048
 const KEY_CHARACTERS_MAX = 4_096
 const JOB_NAME_CHARACTERS_MAX = 128
 const ATTEMPTS_MAX = 10_000
@@ -133,6 +135,7 @@ declare
   -- One space stands for no data.
   data_text constant text := coalesce(data::text, ' ');
   data_bytes constant int := length(convert_to(data_text, 'UTF8'));
+  data_bytes_max constant int := ${DATA_BYTES_MAX} - greatest(0, length(convert_to(to_json(key)::text, 'UTF8')) - ${RESERVED_KEY_BYTES});
   due_ms bigint := added_ms;
   problem text;
   digest text;
@@ -153,8 +156,8 @@ begin
   problem := case
     when queue is null or queue !~ '^${WIDE_NAME_PATTERN}$' then format(
       'the queue name is %L: ${WIDE_NAME_ADVICE}', left(queue, 100))
-    when data_bytes > ${DATA_BYTES_MAX} then format(
-      'the data of the job has %s bytes: at most ${DATA_BYTES_MAX} are accepted; store it elsewhere, and add its key', data_bytes)
+    when data_bytes > data_bytes_max then format(
+      'the data of the job has %s bytes: at most %s are accepted; store it elsewhere, and add its key', data_bytes, data_bytes_max)
     when priority not between -${PRIORITY_MAX} and ${PRIORITY_MAX} then format(
       'priority is %s: use an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}', priority)
     when delay is not null and run_at is not null then 'the job has both delay and run_at: use one of them'

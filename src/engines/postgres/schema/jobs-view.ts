@@ -125,8 +125,17 @@ function liveJobsSql(schema: string): string {
   ) as live`
 }
 
+/** The version of another row of the job whose id is `rest`, or 0. */
+const versionOf = (schema: string, kind: string): string =>
+  `coalesce(${storedSql(schema, 'version', `${kindSql(kind)} || rest`)}, 0)`
+
+/** A newer locator or outcome is that of a later job with the same idempotency key. */
+const letterIdSql = (schema: string): string =>
+  `case when greatest(${versionOf(schema, 'used')}, ${versionOf(schema, 'end')}) > version
+    then ${schema}.displaced_id(rest, version) else rest end`
+
 const deadLettersSql = (schema: string): string =>
-  `select ${selectList(`${schema}.decode_text(rest)`, {
+  `select ${selectList(`${schema}.decode_text(${letterIdSql(schema)})`, {
     ...FROM_METADATA,
     state: `'failed'`,
     attempts: BEGUN,
@@ -141,8 +150,6 @@ const deadLettersSql = (schema: string): string =>
 
 /** An outcome is left out if its job is a dead letter, or if a later job has its id. */
 function outcomesSql(schema: string): string {
-  const versionOf = (kind: string): string =>
-    `coalesce(${storedSql(schema, 'version', `${kindSql(kind)} || rest`)}, 0)`
   const isValid = `jsonb_typeof(outcome) = 'object'`
   return `select ${selectList(`${schema}.decode_text(rest)`, {
     name: `outcome->>'name'`,
@@ -157,7 +164,7 @@ function outcomesSql(schema: string): string {
   })}
   from (
     select rest, ${schema}.decode_json(value) as outcome from (${rowsSql(schema, 'end')}) as stored
-    where ${versionOf('dead')} < version and ${versionOf('used')} <= version offset 0
+    where ${versionOf(schema, 'dead')} < version and ${versionOf(schema, 'used')} <= version offset 0
   ) as ended`
 }
 
