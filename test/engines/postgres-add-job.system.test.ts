@@ -305,6 +305,34 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       await admin.query('drop role "Caller"')
     })
 
+    test.for([undefined, 'acme'])(
+      'frees a unique key that an earlier worker has left behind, with the key %s',
+      async (key) => {
+        const schema = `stale_${key}`
+        const [old, client] = [await openOld(schema), await connect()]
+        await client.query(script(schema))
+        const jobs = old.queue<number>('jobs')
+        const add = (data: number) =>
+          addJob(client, { queue: 'jobs', data: `${data}`, key, priority: -3, unique_key: 'a' }, schema)
+        const first = await add(1)
+        await jobs.count()
+        await add(2)
+        const handled: number[] = []
+        await jobs.work(
+          async ({ data, attempt }) => {
+            handled.push(data)
+            if (data === 4) return
+            await add(3)
+            if (attempt === 1) throw new Error('retry')
+          },
+          { backoffMs: 0, concurrency: 2 },
+        )
+        await jobs.get(first).result({ waitMs: 30_000 })
+        await jobs.get(await add(4)).result({ waitMs: 30_000 })
+        expect(handled).toEqual([1, 1, 4])
+      },
+    )
+
     test('keeps a grant to public, fails no call in flight, and cannot be undone by the earlier script', async () => {
       const old = await openOld('busy')
       const [admin, client] = [await connect(), await connect()]

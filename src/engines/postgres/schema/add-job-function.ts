@@ -2,6 +2,7 @@ import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resourc
 import { limits } from '../../../ports/key-value/limits.ts'
 import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
+import { freeStaleKeySql } from './stale-unique-key.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
 // test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.
@@ -151,6 +152,7 @@ declare
   absent_key bytea;
   operations jsonb;
   comparisons jsonb := '[]';
+  requests jsonb := '[]';
 begin
   priority := coalesce(priority, 0);
   problem := case
@@ -221,10 +223,11 @@ begin
   elsif unique_key is not null then
     absent_key := queue_prefix || 'unique'::bytea || zero || convert_to(unique_key, 'UTF8');
     operations := operations || ${schema}.staged_put(absent_key, job_id);
+    requests := requests || coalesce(${freeStaleKeySql(schema)}, '[]');
   end if;
   if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;
   perform ${schema}.stage(
-    jsonb_build_array(jsonb_build_object('compare', comparisons, 'ranges', '[]'::jsonb, 'operations', operations)), 'null', 0);
+    requests || jsonb_build_object('compare', comparisons, 'ranges', '[]'::jsonb, 'operations', operations), 'null', 0);
 
   -- No client follows this transaction. The notification is delivered at its COMMIT, and asks for a drain.
   if wake_workers is not false then
