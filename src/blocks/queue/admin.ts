@@ -1,4 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
+import type { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { CallOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -54,13 +55,22 @@ export async function discardDeadLetter(
   return row !== undefined && resolveDeadLetter(context, queue, row, 'discard', options)
 }
 
-/** Replays the dead letters with these ids, or else all of `key` or the queue, in order. Returns the ids that it replayed. */
+interface Selection {
+  readonly ids?: readonly string[] | undefined
+  readonly key?: string | undefined
+  readonly name?: string | undefined
+}
+
+/**
+ * Replays the dead letters with these ids, or else all that match `key` and `name`, in order. Returns the ids that it
+ * replayed, and the error of each dead letter that it had to leave.
+ */
 export async function replaySelected(
   context: BlockContext,
   queue: string,
-  { ids, key }: { readonly ids: readonly string[] | undefined; readonly key: string | undefined },
+  { ids, key, name }: Selection,
   call: CallOptions,
-): Promise<Set<string>> {
+): Promise<{ readonly replayed: Set<string>; readonly refused: Map<string, DureError> }> {
   /** The ids under which dead letters were selected, which may be their displaced ids. */
   const selected = new Map<string, string>()
   async function* pages(): AsyncGenerator<StoredRow[]> {
@@ -74,11 +84,17 @@ export async function replaySelected(
     }
     if (ids !== undefined) return
     for await (const page of pagesOf(context, queue, {}, call))
-      yield page.filter((row) => key === undefined || decodeLetter(row).metadata.group === key)
+      yield page.filter((row) => {
+        const { metadata } = decodeLetter(row)
+        return (key === undefined || metadata.group === key) && (name === undefined || metadata.name === name)
+      })
   }
   const replayed = new Set<string>()
-  const onResolved = (row: StoredRow): void =>
-    void replayed.add(selected.get(row.version + text(row.key)) ?? decodeLetter(row).metadata.id)
-  await resolveInOrder({ context, queue, action: 'replay', call, onResolved }, pages())
-  return replayed
+  const refused = new Map<string, DureError>()
+  const idOf = (row: StoredRow): string =>
+    selected.get(row.version + text(row.key)) ?? decodeLetter(row).metadata.id
+  const onResolved = (row: StoredRow): void => void replayed.add(idOf(row))
+  const onRefused = (error: DureError, row: StoredRow): void => void refused.set(idOf(row), error)
+  await resolveInOrder({ context, queue, action: 'replay', call, onResolved, onRefused }, pages())
+  return { replayed, refused }
 }

@@ -6,7 +6,7 @@ import { checkDebounce, type Debounce } from './debounce.ts'
 import { PRIORITY_MAX } from './job-rows.ts'
 
 /** The maximum of `attempts` and of `concurrency`. */
-const COUNT_MAX = 10_000
+export const COUNT_MAX = 10_000
 export const JOB_NAME_CHARACTERS_MAX = 128
 
 export interface JobOptions {

@@ -69,8 +69,11 @@ export const noFields = z.strictObject({})
 
 export const count = z.int().min(0)
 
-export const idempotencyKeyHeader = (description: string): Record<string, z.ZodType> => ({
-  'Idempotency-Key': z.string().min(1).max(limits.idempotencyKeyCharactersMax).meta({ description }),
+export const idempotencyKeyHeader = (
+  description: string,
+  charactersMax: number = limits.idempotencyKeyCharactersMax,
+): Record<string, z.ZodType> => ({
+  'Idempotency-Key': z.string().min(1).max(charactersMax).meta({ description }),
 })
 
 export const retryAfterHeader = {

@@ -32,7 +32,7 @@ interface Resolution {
   readonly call: CallOptions | undefined
   readonly onResolved?: (row: StoredRow) => void
   /** Called for a dead letter that cannot be replayed now. By default the reason is logged. */
-  readonly onRefused?: (error: DureError) => void
+  readonly onRefused?: (error: DureError, row: StoredRow) => void
 }
 
 /** The part of a commit that replays or discards one dead letter. */
@@ -124,7 +124,8 @@ async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): 
   const { onRefused = (error) => warnOfRefusal(resolution, error) } = resolution
   const plan = async (some: readonly StoredRow[]): Promise<Change[]> => {
     const changes = await Promise.all(some.map((row) => changeOf(resolution, row)))
-    for (const change of changes) if (change instanceof DureError) onRefused(change)
+    for (const [at, change] of changes.entries())
+      if (change instanceof DureError) onRefused(change, some[at]!)
     return changes.filter((change): change is Change => !(change instanceof DureError))
   }
   let count = 0

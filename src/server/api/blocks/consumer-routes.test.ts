@@ -59,6 +59,17 @@ test('a poll whose client has gone takes no event, and closing ends a poll', asy
   expect(await waiting.response).toMatchObject({ status: 503, body: { code: 'closed' } })
 })
 
+test('an event says whether this is its last attempt', async () => {
+  await using world = await setUp()
+  const { call, topic, events } = world
+  await topic.publish(1)
+  const policy = { attempts: 2, backoff_ms: 0 }
+  const [first] = await events(policy)
+  expect(first).toMatchObject({ attempt: 1, is_last_attempt: false })
+  await call(`${GROUP}/fail`, { events: [{ receipt: first.receipt, error: 'down' }] })
+  expect(await events(policy)).toMatchObject([{ attempt: 2, is_last_attempt: true }])
+})
+
 test('remote consumers share a group with members of the library', async () => {
   await using world = await setUp()
   const { call, topic, events } = world

@@ -28,6 +28,9 @@ const receivedEvent = z.object({
   key: z.string(),
   data: z.unknown(),
   attempt: z.int().meta({ description: 'Starts at 1.' }),
+  is_last_attempt: z
+    .boolean()
+    .meta({ description: 'True if the event is dead-lettered if this attempt fails.' }),
   cursor: z.string(),
   published_at_ms: z.number(),
 })
@@ -128,11 +131,12 @@ export const consumerRoutes: readonly Route[] = [
         { ...call, limit: body.limit, waitMs: body.wait_ms, leaseMs: body.lease_ms },
       )
       const events = received.map(
-        ({ receipt, event: { id, key, data, attempt, cursor, publishedAtMs } }) => ({
+        ({ receipt, event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs } }) => ({
           receipt,
           id,
           key,
           attempt,
+          is_last_attempt: isLastAttempt,
           cursor,
           data: data ?? null,
           published_at_ms: publishedAtMs,

@@ -22,7 +22,7 @@ test('a job is added once, and its result can be awaited', async () => {
   await using _worker = await dure.queue<unknown, string>('mails').work(() => 'sent')
   expect((await waiting).body).toMatchObject({ state: 'done', result: 'sent' })
   expect((await call(`GET ${JOBS}/other?wait_ms=60000`)).status).toBe(404)
-  expect((await call(`POST ${JOBS}`, {})).body.message).toContain('data')
+  expect((await call(`POST ${JOBS}`)).body.message).toContain('the body is missing')
 })
 
 test('a batch has options for each job, and adds none if one is invalid', async () => {

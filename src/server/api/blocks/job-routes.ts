@@ -3,18 +3,22 @@ import type { Dure } from '../../../app/dure.ts'
 import { addEach, discardDeadLetter, replaySelected } from '../../../blocks/queue/admin.ts'
 import { hasEnded } from '../../../blocks/queue/handle/job-state.ts'
 import { jobHandleOf, listJobPage, readJob, readPerKey } from '../../../blocks/queue/inspect.ts'
+import { KEY_CHARACTERS_MAX, storedKey } from '../../../blocks/queue/keys/long-keys.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { problemSchema, toProblem } from '../../transport/problem.ts'
 import { NotFound } from '../definition.ts'
-import { changed, identifier, pageQuery, queueParams, waitQuery } from '../schemas.ts'
+import { changed, idempotencyKeyHeader, pageQuery, queueParams, waitQuery } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import {
   addedJob,
+  BECOMES_ID,
   jobDetails,
   jobDetailsOf,
   jobFilter,
+  jobId,
   jobKey,
+  jobName,
   jobOptionsOf,
   jobPage,
   jobSummaryOf,
@@ -30,7 +34,6 @@ const BULK_JOBS_MAX = 500
 /** The number of jobs that a bulk request changes at once. Concurrent changes are batched into shared commits. */
 const BULK_CONCURRENCY = 25
 
-const jobId = identifier('The id of the job.')
 const jobParams = queueParams.extend({ id: jobId })
 const reason = z
   .string()
@@ -51,12 +54,13 @@ const bulkRequest = z
         description: `Instead of \`ids\`: the next ${BULK_JOBS_MAX} jobs in this state. Both \`failed\` and \`dead\` select the dead letters. With a per-key concurrency of 1, one request retries all of them, in their original order.`,
       }),
     key: jobKey.optional().meta({ description: 'With `state`: only the jobs with this key.' }),
+    name: jobName.optional().meta({ description: 'With `state`: only the jobs with this name.' }),
     cursor: pageQuery.shape.cursor,
   })
   .refine(({ ids, state }) => (ids === undefined) !== (state === undefined), 'send either ids or state')
   .refine(
-    ({ ids, key, cursor }) => ids === undefined || (key ?? cursor) === undefined,
-    'key and cursor need state, not ids',
+    ({ ids, key, name, cursor }) => ids === undefined || (key ?? name ?? cursor) === undefined,
+    'key, name and cursor need state, not ids',
   )
 
 const bulkResult = z.object({
@@ -76,7 +80,9 @@ interface Change {
   readonly reason?: string | undefined
 }
 
-function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: CallOptions): Promise<boolean> {
+function changeJob(dure: Dure, change: Change, call: CallOptions): Promise<boolean> {
+  const { action, queue, reason } = change
+  const id = storedKey(change.id)
   switch (action) {
     case 'cancel':
       return jobHandleOf(contextOf(dure), queue, id).cancel(reason, call)
@@ -87,20 +93,24 @@ function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: Call
   }
 }
 
+type JobResult = BulkResult['results'][number]
+
+const refusalOf = (id: string, error: DureError): JobResult => ({
+  id,
+  changed: false,
+  error: toProblem(error).problem,
+})
+
 /**
  * Changes one job of a bulk request. Its error is reported for that job alone, so that it does not hide the results of
  * the others. A permission error fails the whole request.
  */
-async function changeOneOfMany(
-  dure: Dure,
-  change: Change,
-  call: CallOptions,
-): Promise<BulkResult['results'][number]> {
+async function changeOneOfMany(dure: Dure, change: Change, call: CallOptions): Promise<JobResult> {
   try {
     return { id: change.id, changed: await changeJob(dure, change, call) }
   } catch (error) {
     if (!(error instanceof DureError) || error.code === 'forbidden') throw error
-    return { id: change.id, changed: false, error: toProblem(error).problem }
+    return refusalOf(change.id, error)
   }
 }
 
@@ -115,6 +125,7 @@ const actionRoute = (name: Change['action'], summary: string): Route =>
     params: jobParams,
     ...(name === 'cancel' && { body: z.strictObject({ reason }) }),
     response: changed,
+    ...(name === 'retry' && { problems: [409] }),
     handle: async ({ dure, params, body, call }) => ({
       changed: await changeJob(dure, { ...params, ...body, action: name }, call),
     }),
@@ -130,7 +141,10 @@ export const jobRoutes: readonly Route[] = [
     access: 'write',
     params: queueParams,
     body: newJob,
+    // Every field is optional, so a request that has lost its body would otherwise add a job without data.
+    requiresBody: true,
     acceptsIdempotencyKey: true,
+    headers: idempotencyKeyHeader(BECOMES_ID, KEY_CHARACTERS_MAX),
     response: addedJob,
     async handle({ dure, params, body, call, idempotencyKey }) {
       const job = await dure
@@ -172,6 +186,7 @@ export const jobRoutes: readonly Route[] = [
     params: queueParams,
     query: pageQuery.extend({
       state: jobFilter.optional(),
+      name: jobName.optional().meta({ description: 'Only the jobs with this name.' }),
       key: jobKey.optional().meta({ description: 'Only the jobs with this key.' }),
     }),
     response: jobPage,
@@ -195,7 +210,9 @@ export const jobRoutes: readonly Route[] = [
     query: waitQuery,
     response: jobDetails,
     problems: [404],
-    async handle({ dure, params: { queue, id }, query, call }) {
+    async handle({ dure, params, query, call }) {
+      const { queue } = params
+      const id = storedKey(params.id)
       let job = await readJob(contextOf(dure), queue, id, call)
       if (job !== undefined && !hasEnded(job.state) && query.wait_ms) {
         await waitForEnd(jobHandleOf(contextOf(dure), queue, id), query.wait_ms, call.signal)
@@ -208,7 +225,10 @@ export const jobRoutes: readonly Route[] = [
     },
   }),
   actionRoute('cancel', 'Cancels a job that has not ended. A running job has its signal aborted.'),
-  actionRoute('retry', 'Enqueues a dead letter again, or makes a delayed job due now.'),
+  actionRoute(
+    'retry',
+    'Enqueues a dead letter again unless a pending job has its unique key, or makes a delayed job due now.',
+  ),
   actionRoute('discard', 'Deletes a dead letter.'),
   route({
     operationId: 'changeJobs',
@@ -220,10 +240,12 @@ export const jobRoutes: readonly Route[] = [
     params: queueParams,
     body: bulkRequest,
     response: bulkResult,
-    async handle({ dure, params: { queue }, body: { action, reason, state, key, cursor, ...body }, call }) {
+    async handle({ dure, params: { queue }, body, call }) {
+      const { action, reason, state, key, name, cursor } = body
       const selection = {
         state: state === 'failed' ? 'dead' : state,
         key,
+        name,
         after: cursor,
         limit: BULK_JOBS_MAX,
       } as const
@@ -231,14 +253,20 @@ export const jobRoutes: readonly Route[] = [
         action === 'retry' &&
         (selection.state ?? 'dead') === 'dead' &&
         (await readPerKey(dure.store, queue, call))?.concurrency === 1
-      const replayed = isOrdered
-        ? await replaySelected(contextOf(dure), queue, { ids: body.ids, key }, call)
-        : undefined
+      const ordered = new Map<string, JobResult>()
+      if (isOrdered) {
+        const ids = body.ids?.map((id) => storedKey(id))
+        const { replayed, refused } = await replaySelected(contextOf(dure), queue, { ids, key, name }, call)
+        for (const id of replayed) ordered.set(id, { id, changed: true })
+        for (const [id, error] of refused) ordered.set(id, refusalOf(id, error))
+      }
       // Pages are in the order of the ids, so an ordered replay cannot be split into pages.
-      if (replayed && state)
-        return { results: [...replayed].sort().map((id) => ({ id, changed: true })), next: null }
-      const change = (id: string) =>
-        replayed?.has(id) ? { id, changed: true } : changeOneOfMany(dure, { action, queue, id, reason }, call)
+      if (isOrdered && state)
+        return { results: [...ordered.keys()].sort().map((id) => ordered.get(id)!), next: null }
+      const change = (id: string) => {
+        const result = ordered.get(storedKey(id))
+        return result ? { ...result, id } : changeOneOfMany(dure, { action, queue, id, reason }, call)
+      }
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []

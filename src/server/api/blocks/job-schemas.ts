@@ -1,20 +1,39 @@
 import * as z from 'zod'
 import type { JobState } from '../../../blocks/queue/handle/job-state.ts'
+import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX } from '../../../blocks/queue/job-options.ts'
+import { KEY_CHARACTERS_MAX } from '../../../blocks/queue/keys/long-keys.ts'
 import type { AddOptions } from '../../../blocks/queue/queue-options.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
-import { durationMs, errorDetails, identifier, jsonValue, pageOf } from '../schemas.ts'
+import { durationMs, errorDetails, identifier, pageOf } from '../schemas.ts'
 import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
 
-export const jobKey = z.string().min(1).meta({
+export const jobId = identifier('The id of the job, or its idempotency key.', KEY_CHARACTERS_MAX)
+export const jobName = identifier(
+  'The kind of the job, in a queue that has several. Workers receive it as `name`.',
+  JOB_NAME_CHARACTERS_MAX,
+)
+export const jobKey = z.string().min(1).max(KEY_CHARACTERS_MAX).meta({
   description:
     "The key for round-robin and the per-key limits. The server does not have the queue's `key` function.",
 })
 
 export const newJob = z.strictObject({
-  data: jsonValue(
-    "The data of the job. Workers validate it, because the server does not have the queue's schema.",
-  ),
+  data: z.unknown().optional().meta({
+    description: "Any JSON value. Workers validate it, because the server does not have the queue's schema.",
+  }),
+  name: jobName.optional(),
+  attempts: z
+    .int()
+    .min(1)
+    .max(COUNT_MAX)
+    .optional()
+    .meta({ description: "Maximum attempts. It replaces the worker's `attempts`." }),
+  backoff_ms: durationMs("The delay before each retry. It replaces the worker's backoff.").optional(),
   key: jobKey.optional(),
+  unique_key: identifier(
+    'Adds no job while another with this key waits, runs or retries. Cannot be combined with an idempotency key or `debounce`.',
+    KEY_CHARACTERS_MAX,
+  ).optional(),
   priority: z.int().min(-9).max(9).optional().meta({ description: 'Higher runs first (default 0).' }),
   delay_ms: durationMs('Delays the first attempt.').optional(),
   run_at_ms: z.number().optional().meta({
@@ -23,7 +42,7 @@ export const newJob = z.strictObject({
   expires_in_ms: durationMs('Drops the job if it has not started this long after it became due.').optional(),
   debounce: z
     .strictObject({
-      key: z.string().min(1),
+      key: z.string().min(1).max(KEY_CHARACTERS_MAX),
       delay_ms: z.number().min(0),
       delay_ms_max: z.number().min(0).optional(),
     })
@@ -31,16 +50,23 @@ export const newJob = z.strictObject({
     .meta({ description: 'Merges this job with others of the same debounce key that have not started.' }),
 })
 
+export const BECOMES_ID =
+  'Deduplicates the job, and becomes its id. The id of a key with over 128 characters is its hash.'
+
 /**
  * A new job in a request that adds several. It has its own idempotency key, because the `Idempotency-Key`
  * header cannot identify one job among many.
  */
 export const newJobWithKey = newJob.extend({
-  idempotency_key: identifier('Deduplicates the job, and becomes its id.').optional(),
+  idempotency_key: identifier(BECOMES_ID, KEY_CHARACTERS_MAX).optional(),
 })
 
 export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): Omit<AddOptions, keyof CallOptions> => ({
+  name: job.name,
+  attempts: job.attempts,
+  backoffMs: job.backoff_ms,
   key: job.key,
+  uniqueKey: job.unique_key,
   priority: job.priority,
   delayMs: job.delay_ms,
   runAt: job.run_at_ms,
@@ -57,7 +83,10 @@ export const addedJob = z.object({
   id: z.string(),
   is_duplicate: z
     .boolean()
-    .meta({ description: 'True if the idempotency key was in use, or the job was merged by debounce.' }),
+    .meta({
+      description:
+        'True if no job was added, because another has the same unique, idempotency or debounce key. `id` then names that job.',
+    }),
 })
 
 const jobState = z.enum(['waiting', 'delayed', 'running', 'done', 'failed', 'cancelled', 'expired'])
@@ -72,7 +101,11 @@ const jobFields = z.object({
   is_dead_letter: z
     .boolean()
     .meta({ description: 'True if the job has failed, and can be retried or discarded.' }),
+  name: z.string().optional(),
   key: z.string().optional(),
+  unique_key: z.string().optional().meta({
+    description: 'The unique key, or the hash of one with over 128 characters. Kept as long as the data.',
+  }),
   priority: z.int().optional(),
   attempts: z.int(),
   error: z.string().optional().meta({ description: 'The latest error, or the reason of a cancellation.' }),
@@ -94,7 +127,9 @@ export const jobDetails = jobFields.extend({
   data: z
     .unknown()
     .optional()
-    .meta({ description: 'Kept until the job ends, and while it is a dead letter.' }),
+    .meta({
+      description: 'Kept until the job ends, and while it is a dead letter. Missing if the job has none.',
+    }),
   progress: z.unknown().optional(),
   result: z.unknown().optional(),
   failures: z

@@ -73,7 +73,7 @@ export const route = <
   permission: 'store',
   query: z.strictObject({ ...definition.query?.shape, ...callQuery.shape }),
   ...(definition.acceptsIdempotencyKey && {
-    headers: idempotencyKeyHeader('A request with the same key is applied only once.'),
+    headers: definition.headers ?? idempotencyKeyHeader('A request with the same key is applied only once.'),
   }),
   body: definition.method === 'GET' || definition.rawBody ? undefined : (definition.body ?? noFields),
   handle: (request, dependencies) => handle(definition, request, dependencies),

@@ -43,6 +43,21 @@ test('a stored schedule is put, paused, run, listed and deleted', async () => {
   expect((await call(`POST ${DAILY}/run`)).status).toBe(404)
 })
 
+test('a schedule passes its name and retry options to its jobs, and needs no data', async () => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  const options = { every_ms: 60_000, name: 'digest', attempts: 1, backoff_ms: 500 }
+  await call(`PUT ${DAILY}`, options)
+  const { body } = await call(`GET ${DAILY}`)
+  expect(body).toMatchObject(options)
+  expect(body).not.toHaveProperty('data')
+  expect((await call('GET /v1/schedules')).body.items).toMatchObject([options])
+  await call(`POST ${DAILY}/run`)
+  expect(await dure.queue('mails').remote.claim()).toMatchObject([
+    { name: 'digest', data: undefined, isLastAttempt: true },
+  ])
+})
+
 test('declared schedules are listed with their runs', async () => {
   await using dure = await testDure()
   await using _first = dure.schedule('clean', { everyMs: 60_000 }, () => 'cleaned')

@@ -30,7 +30,15 @@ const overlap = z
   .meta({ description: 'With `skip`, no job is added while the previous one has not ended.' })
 
 const newSchedule = newJob
-  .pick({ data: true, key: true, priority: true, expires_in_ms: true })
+  .pick({
+    data: true,
+    name: true,
+    attempts: true,
+    backoff_ms: true,
+    key: true,
+    priority: true,
+    expires_in_ms: true,
+  })
   .extend({
     cron: z
       .string()
@@ -64,6 +72,9 @@ const scheduleFields = z.object({
   catch_up: catchUp,
   overlap,
   spread_ms: z.number(),
+  name: z.string().optional().meta({ description: 'The name of its jobs.' }),
+  attempts: z.int().optional(),
+  backoff_ms: z.number().optional(),
   priority: z.int(),
   key: z.string().optional(),
   expires_in_ms: z.number().optional(),
@@ -78,7 +89,9 @@ const scheduleFields = z.object({
 })
 const scheduleSummary = scheduleFields.extend({ data_preview: z.string().optional() })
 const schedulePage = pageOf(scheduleSummary)
-const scheduleDetails = scheduleFields.extend({ data: z.unknown() })
+const scheduleDetails = scheduleFields.extend({
+  data: z.unknown().optional().meta({ description: 'Missing if its jobs have none.' }),
+})
 
 const declaredSchedule = z.object({
   name: z.string(),
@@ -270,6 +283,9 @@ export const scheduleRoutes: readonly Route[] = [
         key,
         priority,
         overlap,
+        name: body.name,
+        attempts: body.attempts,
+        backoffMs: body.backoff_ms,
         catchUp: body.catch_up,
         spreadMs: body.spread_ms,
         expiresInMs: body.expires_in_ms,

@@ -1,8 +1,10 @@
 import * as z from 'zod'
 import { DELAY_MS_MAX } from '../../../blocks/core/failure-policy.ts'
 import { type JobFailure, remoteLimits } from '../../../blocks/queue/remote/remote-types.ts'
-import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { queueParams } from '../schemas.ts'
+import { snakeCased } from './conversions.ts'
+import { jobId } from './job-schemas.ts'
 import { type Route, route } from './route.ts'
 
 const tag = 'queues'
@@ -11,7 +13,7 @@ const delayMs = z.number().min(0).max(DELAY_MS_MAX)
 const json = (description: string) => z.unknown().optional().describe(description)
 
 const ticket = {
-  id: z.string().min(1).max(limits.idempotencyKeyCharactersMax),
+  id: jobId.describe('The id of the job, from the claim.'),
   token: z.int().min(1).describe('The fencing token of the attempt, from the claim.'),
 }
 
@@ -56,8 +58,12 @@ const claimBody = z.strictObject({
     .min(1)
     .max(10_000)
     .optional()
-    .describe('Attempts before a job is dead-lettered (default 5).'),
-  backoff_ms: delayMs.optional().describe('A fixed delay before a retry, instead of exponential backoff.'),
+    .describe("Attempts before a job is dead-lettered (default 5). A job's own `attempts` replaces it."),
+  backoff_ms: delayMs
+    .optional()
+    .describe(
+      "A fixed delay before a retry, instead of exponential backoff. A job's own `backoff_ms` replaces it.",
+    ),
   per_second: z.number().positive().optional().describe('A rate limit, shared by all workers that set it.'),
   per_key: z
     .strictObject({
@@ -70,9 +76,12 @@ const claimBody = z.strictObject({
 
 const claimedJob = z.object({
   ...ticket,
-  data: z.unknown(),
+  name: z.string().describe('The name that the job was added with, or else the name of its queue.'),
+  data: z.unknown().describe('Null if the job has no data.'),
   key: z.string().optional(),
   attempt: z.int().describe('The number of this attempt, starting at 1.'),
+  is_last_attempt: z.boolean().describe('True if the job is dead-lettered if this attempt fails.'),
+  added_at_ms: z.number().describe('When the job was added or replayed.'),
   progress: json('The latest progress of an earlier attempt.'),
   traceparent: z.string().optional().describe('The W3C trace context of the span that added the job.'),
 })
@@ -131,7 +140,7 @@ export const workerRoutes: readonly Route[] = [
         perSecond: body.per_second,
         ...call,
       })
-      return { jobs }
+      return { jobs: jobs.map((job) => ({ ...snakeCased(job), data: job.data ?? null })) }
     },
   }),
   route({

@@ -1,0 +1,134 @@
+import { expect, test } from 'vitest'
+import type { Queue } from '../../../blocks/queue/queue.ts'
+import { testDure } from '../../../entries/testing.ts'
+import { callApi } from './testing/call-api.ts'
+
+const QUEUE = '/v1/queues/media'
+const JOBS = `${QUEUE}/jobs`
+const LONG = 'folder/'.repeat(585)
+
+async function setUp() {
+  const dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const send = async (request: string, body?: unknown) => (await call(request, body)).body
+  return { dure, call, send, media: dure.queue('media'), [Symbol.asyncDispose]: () => dure.close() }
+}
+
+async function deadLetterAll({ remote }: Queue<unknown>): Promise<void> {
+  for (let jobs = await remote.claim(); jobs.length > 0; jobs = await remote.claim())
+    await remote.fail(jobs.map(({ id, token }) => ({ id, token, error: 'down', action: 'dead-letter' })))
+}
+
+test.for([
+  ['one job', (job: object) => [`POST ${JOBS}`, job] as const],
+  ['a batch', (job: object) => [`POST ${JOBS}-batch`, { jobs: [job] }] as const],
+  ['a commit', (job: object) => ['POST /v1/commit', { jobs: [{ ...job, queue: 'media' }] }] as const],
+] as const)('the name, attempts, backoff and unique key of %s apply, without data', async ([, requestOf]) => {
+  await using world = await setUp()
+  const { dure, send } = world
+  const [request, body] = requestOf({ name: 'resize', attempts: 2, backoff_ms: 90_000, unique_key: 'a.png' })
+  await send(request, body)
+  await send(request, body)
+  const { items } = await send(`GET ${JOBS}`)
+  expect(items).toMatchObject([{ name: 'resize', unique_key: 'a.png' }])
+  expect(await send(`GET ${JOBS}/${items[0].id}`)).not.toHaveProperty('data')
+
+  const claim = async () => (await send(`POST ${QUEUE}/claim`, { attempts: 9, backoff_ms: 0 })).jobs
+  const [{ id, token, ...first }] = await claim()
+  expect(first).toEqual({
+    name: 'resize',
+    data: null,
+    attempt: 1,
+    is_last_attempt: false,
+    added_at_ms: items[0].added_at_ms,
+  })
+  await send(`POST ${QUEUE}/fail`, { jobs: [{ id, token, error: { message: 'down' } }] })
+  await dure.advance(80_000)
+  expect(await claim()).toEqual([])
+  await dure.advance(20_000)
+  expect(await claim()).toMatchObject([{ attempt: 2, is_last_attempt: true }])
+})
+
+test('a duplicate by unique key gets the id of the pending job', async () => {
+  await using world = await setUp()
+  const { send } = world
+  const job = { unique_key: LONG }
+  const { id } = await send(`POST ${JOBS}`, job)
+  expect(await send(`POST ${JOBS}`, job)).toEqual({ id, is_duplicate: true })
+  expect(await send(`POST ${JOBS}-batch`, { jobs: [job] })).toEqual({ jobs: [{ id, is_duplicate: true }] })
+  expect(await send('POST /v1/commit', { jobs: [{ ...job, queue: 'media' }] })).toEqual({ job_ids: [null] })
+})
+
+test.for([
+  [{ name: '' }, 'name'],
+  [{ name: 'n'.repeat(129) }, 'name'],
+  [{ attempts: 0 }, 'attempts'],
+  [{ backoff_ms: -1 }, 'backoff_ms'],
+  [{ unique_key: 'k'.repeat(4_097) }, 'unique_key'],
+  [{ unique_key: 'a', idempotency_key: 'a' }, 'both uniqueKey and idempotencyKey'],
+] as const)('an invalid option is refused (%#)', async ([job, message]) => {
+  await using world = await setUp()
+  expect(await world.call(`POST ${JOBS}-batch`, { jobs: [job] })).toMatchObject({
+    status: 400,
+    body: { message: expect.stringContaining(message) },
+  })
+})
+
+test.for([{}, { concurrency: 1 }])('a long idempotency key finds its job (perKey %o)', async (perKey) => {
+  await using world = await setUp()
+  const { dure, call, send } = world
+  const media = dure.queue('media', { perKey })
+  const { id } = (await call(`POST ${JOBS}`, { key: LONG }, { headers: { 'idempotency-key': LONG } })).body
+  expect(id).toMatch(/^sha256:/)
+  const path = `${JOBS}/${encodeURIComponent(LONG)}`
+  expect(await send(`GET ${path}`)).toMatchObject({ id, key: LONG })
+  expect((await send(`GET ${JOBS}?key=${LONG}`)).items).toMatchObject([{ id }])
+  await deadLetterAll(media)
+  expect((await send(`POST ${QUEUE}/bulk`, { action: 'retry', ids: [LONG] })).results).toEqual([
+    { id: LONG, changed: true },
+  ])
+  await deadLetterAll(media)
+  expect(await send(`POST ${path}/discard`)).toEqual({ changed: true })
+  expect(await send(`POST ${QUEUE}/purge`, { key: LONG })).toMatchObject({ jobs: 1 })
+  expect((await call(`POST ${JOBS}`, { debounce: { key: LONG, delay_ms: 1 } })).status).toBe(200)
+})
+
+test.for([{}, { concurrency: 1 }])(
+  'a bulk retry selects by name, and reports a unique key that is taken (perKey %o)',
+  async (perKey) => {
+    await using world = await setUp()
+    const { dure, call, send } = world
+    const media = dure.queue('media', { perKey })
+    const taken = await media.add(1, { name: 'resize', key: 'a', uniqueKey: 'a.png' })
+    const free = await media.add(2, { name: 'resize', key: 'a' })
+    const other = await media.add(3, { name: 'scan', key: 'a' })
+    await deadLetterAll(media)
+    await media.add(4, { uniqueKey: 'a.png' })
+    expect((await send(`GET ${JOBS}?state=dead&name=scan`)).items).toMatchObject([{ id: other.id }])
+
+    const error = { code: 'not-unique', outcome: 'failed' }
+    expect(await call(`POST ${JOBS}/${taken.id}/retry`)).toMatchObject({ status: 409, body: error })
+    const bulk = (selection: object) => send(`POST ${QUEUE}/bulk`, { action: 'retry', ...selection })
+    const refused = { id: taken.id, changed: false, error }
+    expect((await bulk({ ids: [taken.id] })).results).toMatchObject([refused])
+    expect((await bulk({ state: 'dead', name: 'resize' })).results).toMatchObject([
+      refused,
+      { id: free.id, changed: true },
+    ])
+    expect((await bulk({ ids: [other.id], name: 'scan' })).message).toContain('need state')
+  },
+)
+
+test('a dead letter whose id was reused is read and retried by its displaced id', async () => {
+  await using world = await setUp()
+  const { dure, send, media } = world
+  await media.add('first', { idempotencyKey: 'ann' })
+  await deadLetterAll(media)
+  await dure.advance(25 * 3_600_000)
+  await media.add('second', { idempotencyKey: 'ann' })
+  const [{ id }] = (await send(`GET ${JOBS}?state=dead`)).items
+  expect(id).toMatch(/^ann~/)
+  expect(await send(`GET ${JOBS}/${id}`)).toMatchObject({ data: 'first', is_dead_letter: true })
+  expect(await send(`POST ${JOBS}/${id}/retry`)).toEqual({ changed: true })
+  expect(await media.count()).toMatchObject({ waiting: 2, failed: 0 })
+})
