@@ -1,5 +1,6 @@
 import { startCollector } from '../blocks/blob/collect.ts'
 import { CacheState } from '../blocks/cache/cache-state.ts'
+import { awaitIdle } from '../blocks/core/await-idle.ts'
 import { type BlockContext, pause } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { logOf, monitorOf } from '../blocks/core/monitor.ts'
@@ -17,12 +18,12 @@ import type { TopicContext } from '../blocks/topic/topic-context.ts'
 import { Transactions } from '../blocks/transaction/transact.ts'
 import { checkResourceName } from '../foundation/resource-name.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
-import { validateCloseOptions } from '../ports/key-value/validation.ts'
 import { loadDriverPackage } from '../runtime/node/load-driver.ts'
 import { fingerprintOf } from '../runtime/node/network/fingerprint.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
 import { apiMismatch } from '../tracing/api-mismatch.ts'
 import { flushSpans } from '../tracing/flush-spans.ts'
+import { checkCloseOptions, type DureCloseOptions } from './close-options.ts'
 
 /** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
 const CLOSE_TIMEOUT_MS = 2_000
@@ -128,8 +129,20 @@ export class Components {
     return new IncomingRequests(this.context, this.session, fingerprintOf)
   }
 
-  async close(options: { readonly timeoutMs?: number } | undefined): Promise<void> {
-    validateCloseOptions(options)
+  async close(options: DureCloseOptions | undefined): Promise<void> {
+    checkCloseOptions(options)
+    const { timeoutMs, whenIdle } = options ?? {}
+    if (!whenIdle) return this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs })
+    const { clock } = this.context.runtime
+    const limitMs = timeoutMs ?? Number.POSITIVE_INFINITY
+    const endMs = clock.monotonicMs() + limitMs
+    // Stop claiming work before the time is up, so that the last handlers can finish.
+    await awaitIdle(this.context, limitMs - Math.min(CLOSE_TIMEOUT_MS, limitMs / 2))
+    const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
+    return this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs: leftMs })
+  }
+
+  async #shutDown(options: { readonly timeoutMs: number } | undefined): Promise<void> {
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options ?? {}
     const { clock } = this.context.runtime
     const startMs = clock.monotonicMs()

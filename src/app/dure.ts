@@ -76,6 +76,7 @@ import type {
 } from '../sql/dialects/postgres/shards/sharded-database.ts'
 import type { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
 import { clientMetrics } from './client-metrics.ts'
+import type { DureCloseOptions } from './close-options.ts'
 import { Components } from './components.ts'
 
 /** Counters of one `Dure`, since it was opened. */
@@ -561,8 +562,12 @@ export class Dure implements AsyncDisposable {
    * Graceful shutdown: closes the workers, and then the store. Running handlers and calls in flight get `timeoutMs`
    * (default 2,000) to finish. After that the handlers' signals are aborted, and their work is released to other
    * workers. The interrupted attempts do not count toward the retry limit.
+   *
+   * ```ts
+   * await dure.close({ whenIdle: true, timeoutMs: 50_000 }) // first runs all that is due, as a cron job does
+   * ```
    */
-  close(options?: { readonly timeoutMs?: number }): Promise<void> {
+  close(options?: DureCloseOptions): Promise<void> {
     return this.#components.close(options)
   }
 

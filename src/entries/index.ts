@@ -7,6 +7,8 @@
  * await using dure = await open({ directory: './data' })
  * ```
  */
+
+export type { DureCloseOptions } from '../app/close-options.ts'
 export { type Counts, Dure } from '../app/dure.ts'
 export { guard } from '../app/guard.ts'
 export {

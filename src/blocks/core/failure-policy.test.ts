@@ -19,9 +19,9 @@ test.for([
   expect(await policy.requestedAction(new Error('no'), {})).toBe(action)
 })
 
-test('a job whose data is corrupt is not retried', async () => {
+test('a job whose data cannot be read is retried, because a newer worker may read it', async () => {
   const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, {})
-  expect(await policy.requestedAction(new DureError('corrupt', 'no'), {})).toBe('fail')
+  expect(await policy.requestedAction(new DureError('corrupt', 'no'), {})).toBe('retry')
 })
 
 test('retries back off until the attempts are used up', () => {
@@ -33,9 +33,10 @@ test('retries back off until the attempts are used up', () => {
   ])
 })
 
-test('failures during an outage count only once it has lasted for outageMs', () => {
+test('failures during an outage count only once it has lasted for outageMs, and leave the last attempt', () => {
   const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3, outageMs: 1_000 })
-  const decide = (failedAt: number) => policy.decide('retry', { counted: 3, spared: 4, failedAt }, () => true)
-  expect(decide(NOW_MS - 999)).toMatchObject({ action: 'retry', counts: { counted: 2, spared: 5 } })
-  expect(decide(NOW_MS - 1_000)).toMatchObject({ action: 'fail', counts: { counted: 7, spared: 0 } })
+  const decide = (failedAt: number) => policy.decide('retry', { counted: 1, spared: 4, failedAt }, () => true)
+  expect(decide(NOW_MS - 999)).toMatchObject({ action: 'retry', counts: { counted: 0, spared: 5 } })
+  expect(decide(NOW_MS - 1_000)).toMatchObject({ action: 'retry', counts: { counted: 2, spared: 0 } })
+  expect(policy.decide('retry', { counted: 3, failedAt: NOW_MS }, () => true).action).toBe('fail')
 })

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../foundation/errors.ts'
 import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
-import { logOf, monitorOf } from './monitor.ts'
+import { type IdleProbe, logOf, monitorOf } from './monitor.ts'
 
 /** How long `close` waits for the writes that hand unfinished work back to other workers. */
 const RELEASE_TIMEOUT_MS = 2_000
@@ -28,6 +28,9 @@ export function asHandler<Result>(
   return running
 }
 
+/** Whether the caller is a handler that is running. */
+export const isInHandler = (): boolean => handlerCalls.getStore()?.isRunning === true
+
 export interface CloseOptions {
   /** How long running handlers may take to finish. By default there is no limit. */
   readonly timeoutMs?: number | undefined
@@ -44,7 +47,7 @@ export interface Closable extends AsyncDisposable {
 }
 
 /** The two stages of a worker's shutdown. Each is called at most once, and `stop` is called before `release`. */
-export interface Shutdown {
+export interface Shutdown extends Partial<Pick<IdleProbe, 'ifIdle'>> {
   /** The owner that the worker passes to `asHandler`. */
   readonly owner?: object
   /** Stops claiming new work. Resolves when the work in flight has ended or was released. */
@@ -56,12 +59,14 @@ export interface Shutdown {
 /** Builds the `close` method of a worker, and registers the worker with `dure.close`. */
 export function closable(context: BlockContext, where: string, shutdown: Shutdown): Closable {
   const { runtime } = context
-  const { closables } = monitorOf(context)
+  const { closables, idleProbes } = monitorOf(context)
+  const probe = shutdown.ifIdle && { where, ifIdle: shutdown.ifIdle.bind(shutdown) }
   const stopped = new AbortController()
   let stopping: Promise<void> | undefined
   let isReleased = false
   const close = async (options?: CloseOptions): Promise<void> => {
     validateCloseOptions(options)
+    if (probe !== undefined) idleProbes.delete(probe)
     stopping ??= shutdown.stop().finally(() => {
       closables.delete(worker)
       stopped.abort()
@@ -94,5 +99,6 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
   }
   const worker: Closable = { close, [Symbol.asyncDispose]: () => close() }
   closables.add(worker)
+  if (probe !== undefined) idleProbes.add(probe)
   return worker
 }

@@ -5,12 +5,23 @@ import { type EntryFields, Log } from './log.ts'
 import type { OnTrouble } from './trouble.ts'
 import type { WorkerHealth } from './worker-health.ts'
 
+/** Tells `dure.close({ whenIdle: true })` whether a worker is idle. */
+export interface IdleProbe {
+  readonly where: string
+  /**
+   * Resolves to undefined while the worker has work that is due or in flight. Otherwise it resolves to a mark of its
+   * progress, which differs from the previous one if the worker has done anything in between.
+   */
+  ifIdle(): Promise<string | undefined>
+}
+
 /** The log of one client, and the background workers that `dure.health()` lists. */
 export class Monitor {
   readonly log: Log
   readonly workers = new Set<{ readonly health: WorkerHealth }>()
   /** The workers that `dure.close` shuts down. */
   readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
+  readonly idleProbes = new Set<IdleProbe>()
   /** The `publish` calls in flight, for which `dure.close` waits. */
   readonly publishes = new Set<Promise<unknown>>()
 
@@ -64,7 +75,10 @@ export function reportTrouble(
   const level = kind === 'resting' || kind === 'unusual' ? 'warn' : 'error'
   logOf(context)[level]({ event: kind, where, err: error, ...fields }, `${where}: ${summary}: ${text}`)
   if (onTrouble === undefined) return
-  void callHook(context, { hook: 'onTrouble', where }, () => onTrouble({ kind, where, error: text }))
+  const named = typeof fields?.jobName === 'string' && { jobName: fields.jobName }
+  void callHook(context, { hook: 'onTrouble', where }, () =>
+    onTrouble({ kind, where, error: text, ...named }),
+  )
 }
 
 /**

@@ -101,6 +101,20 @@ export class Projector<Data, Access> {
     })
   }
 
+  /** See `IdleProbe`. The projection is idle once it is live and has applied every event, or a newer version is live. */
+  async ifIdle(): Promise<string | undefined> {
+    const { source, target, version } = this.#options
+    const live = (await target.live()) ?? Number.NEGATIVE_INFINITY
+    if (live !== version) return live > version ? 'replaced' : undefined
+    const { end } = await source.log.extent(source.name)
+    const { position = [] } = await target.checkpoint(version)
+    if (isAtLeast(position, end)) return positionToText(end)
+    // Kafka's last offsets may be transaction markers, which are not events.
+    for await (const events of source.log.read(source.name, { from: position, to: end }))
+      if (events.length > 0) return undefined
+    return positionToText(end)
+  }
+
   /**
    * Applies events until the leadership ends or a newer version of the projection is live. A failing event is retried
    * until it succeeds.

@@ -95,8 +95,10 @@ export async function runProjection<Data, Access>(
   })
   const projector = new Projector(context, task, { ...options, name, source })
   const candidate = elect(context, context.session, election, (claim) => projector.run(claim), {}, task)
-  const { closables } = monitorOf(context)
+  const { closables, idleProbes } = monitorOf(context)
+  const probe = { where: `projection ${name}`, ifIdle: () => projector.ifIdle() }
   closables.add(candidate)
+  idleProbes.add(probe)
   const compareTarget = async (): Promise<void> => {
     // The leader reports an unreachable store or database.
     if (!(await target.isBuiltElsewhere?.(version).catch(() => false))) return
@@ -116,6 +118,7 @@ export async function runProjection<Data, Access>(
   void candidate.ended.finally(() => {
     timer?.cancel()
     closables.delete(candidate)
+    idleProbes.delete(probe)
     task.close()
   })
   return candidate

@@ -114,6 +114,15 @@ export class ScheduleLeader {
     return this.#handler?.isRunning === true && callingRun.getStore() === this.#handler
   }
 
+  /** See `IdleProbe`. The schedule is idle once a leader has stored this definition, and its next run is not due. */
+  async ifIdle(): Promise<string | undefined> {
+    const { store, runtime } = this.#context
+    const { record } = await readScheduleRow(store, this.#name)
+    const isIdle = record?.when === this.#options.timing.when && record.dueAt > runtime.clock.wallMs()
+    // A handler may still run after it has confirmed its run.
+    return isIdle && this.#handler === undefined ? String(record.count) : undefined
+  }
+
   /** Stops starting new runs. Resolves once the current run has been recorded or abandoned. */
   async drain(): Promise<void> {
     this.#isDraining = true

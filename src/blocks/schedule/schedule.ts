@@ -123,6 +123,7 @@ export function schedule(
   const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
   const resign = candidate.close
   const graceful = closable(context, where, {
+    ifIdle: () => leader.ifIdle(),
     async stop() {
       await leader.drain()
       await Promise.all([resign(), candidate.ended])

@@ -180,7 +180,7 @@ async function* groupRows(
   for await (const name of listNames(store, `+group\0${topic}\0`, options)) yield new GroupRows(topic, name)
 }
 
-async function groupState(
+export async function groupState(
   store: KeyValueStore,
   log: EventLog,
   rows: GroupRows,

@@ -1,3 +1,4 @@
+import type { DureCloseOptions } from '../../app/close-options.ts'
 import { Dure } from '../../app/dure.ts'
 import type { Claim } from '../../blocks/core/claim/claim.ts'
 import type { LockOptions } from '../../blocks/lock/lock.ts'
@@ -16,6 +17,7 @@ import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.
 
 /** How long, in virtual time, closing waits by default for handlers before it aborts them. */
 const CLOSE_TIMEOUT_MS = 30_000
+const IDLE_TIMEOUT_MS = 60 * 60_000
 /** How much virtual time `close` waits for shutdown to finish after its own timeout has passed. */
 const CLOSE_MS_MAX = 60_000
 
@@ -144,10 +146,10 @@ export class TestDure extends Dure {
     return events
   }
 
-  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time (default 30 s). */
-  override async close(options?: { readonly timeoutMs?: number }): Promise<void> {
+  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time (default 30 s, or an hour with `whenIdle`). */
+  override async close(options?: DureCloseOptions): Promise<void> {
     if (!this.#ownsClock) return super.close(options)
-    const timeoutMs = options?.timeoutMs ?? CLOSE_TIMEOUT_MS
+    const timeoutMs = options?.timeoutMs ?? (options?.whenIdle ? IDLE_TIMEOUT_MS : CLOSE_TIMEOUT_MS)
     const closing = super.close({ ...options, timeoutMs })
     this.#isClosed = true
     let hasEnded = false

@@ -1,4 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
+import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -85,6 +86,9 @@ export class ClaimLoop {
   #concurrency: number
   #isProbing = false
   #holds = 0
+  #startedCount = 0
+  /** The pending call of `ifIdle`. */
+  #idleCheck: Resolvers<string | undefined> | undefined
   readonly #occupants = new Set<ClaimedJob>()
 
   /** Starts to claim. The runner is not called before the caller's synchronous code has ended. */
@@ -114,6 +118,10 @@ export class ClaimLoop {
       start: (job) => this.#track(this.#start(job)),
       mayProbe: () => !this.#isProbing && this.breaker.probeInMs === 0 && options.mayProbe?.() !== false,
       onMalformed: (rows) => runner.onMalformed(rows),
+      beginCheck: () => {
+        const check = this.#idleCheck
+        return check && ((isRateLimited) => this.#endIdleCheck(check, !isRateLimited))
+      },
     })
     this.#looping = this.background.loop(this.closing, () => this.#claim())
   }
@@ -121,11 +129,25 @@ export class ClaimLoop {
   /** Stops claiming jobs, and waits for those in flight. */
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#endIdleCheck(this.#idleCheck, false)
     this.wake()
     this.#slots.wake()
     await this.#looping
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
+  }
+
+  /** See `IdleProbe`. The loop is idle if no job is in flight, and a full scan finds none that it could claim. */
+  async ifIdle(): Promise<string | undefined> {
+    if (this.#inFlight.size > 0 || this.closing.aborted) return undefined
+    this.#idleCheck ??= withResolvers()
+    this.wake()
+    return this.#idleCheck.promise
+  }
+
+  #endIdleCheck(check: Resolvers<string | undefined> | undefined, isIdle: boolean): void {
+    check?.resolve(isIdle ? String(this.#startedCount) : undefined)
+    if (check === this.#idleCheck) this.#idleCheck = undefined
   }
 
   /** Whether each slot has a job. Slots that are reserved for a claim in flight do not count. */
@@ -214,6 +236,8 @@ export class ClaimLoop {
 
   /** Registers work that `close` must wait for. */
   #track(work: Promise<void>): void {
+    this.#startedCount++
+    this.#endIdleCheck(this.#idleCheck, false)
     this.#inFlight.add(work)
     void work.finally(() => this.#inFlight.delete(work))
   }

@@ -48,6 +48,8 @@ export interface ScanResult {
    * scan of the whole queue.
    */
   probe?: StoredJob
+  /** Whether the next turn of a key waits only for that key's rate limit. */
+  isGated?: boolean
   /** The rows from a job that is not due soon to the end of its priority. No scan reads past that job until it is due. */
   distant?: KeyRange
   /** Jobs claimed by a dead worker of an older Dure version, which marks a job's row instead of moving it. */
@@ -204,6 +206,7 @@ export class JobScanner {
       const dueInMs = this.#dueInMs(job, nowMs)
       if (dueInMs > 0) {
         result.rescanInMs = Math.min(result.rescanInMs, dueInMs)
+        if (this.#hasGate(job)) result.isGated = true
         if (dueInMs > DISTANT_MS) result.distant = { from: job.key, to: this.#afterPriority(priority) }
         return this.#afterPriority(priority)
       }
@@ -237,11 +240,14 @@ export class JobScanner {
 
   #dueInMs(job: StoredJob, nowMs: number): number {
     if (isDue(job, nowMs)) return 0
-    const hasGate = this.#kind === 'next' && job.data.length > 0
     return Math.min(
       job.dueAt - nowMs,
-      hasGate ? gateWaitMs(this.#context.runtime, job.data) : Number.POSITIVE_INFINITY,
+      this.#hasGate(job) ? gateWaitMs(this.#context.runtime, job.data) : Number.POSITIVE_INFINITY,
     )
+  }
+
+  #hasGate(job: StoredJob): boolean {
+    return this.#kind === 'next' && job.data.length > 0
   }
 
   #probeRank(job: StoredJob): number {

@@ -103,7 +103,7 @@ export function failureCompletion(
       report: warn('and onError skipped the job'),
     }
   return {
-    // A dead letter that expires frees its idempotency key, like one that is discarded.
+    // The outcome and the idempotency key expire with the dead letter.
     operations: [
       ...completionOperations(rules, job, outcome, letterTtlMs(rules, job)),
       ...deadLetterOf(rules, job, nowMs, details),

@@ -75,6 +75,13 @@ export class JobCollector {
       this.addSource(key)
   }
 
+  /** Collects the outcomes that are stored now, without waiting for a watch. Returns false if a conflict has left some. */
+  async collectNow(): Promise<boolean> {
+    await this.discover()
+    const delays = await Promise.all([...this.#queues].map((queue) => this.#collectAll(queue)))
+    return !delays.includes(0)
+  }
+
   addSource(key: Uint8Array): void {
     const queue = text(key.subarray(sourceKey(this.#definition.name).length))
     if (this.#queues.size === this.#queues.add(queue).size) return

@@ -32,6 +32,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
   readonly #runner: SagaRunner
+  readonly #collector: JobCollector
   readonly #eagerStarts = new Map<string, EagerStart>()
   /** The sagas that this worker has claimed, including idle ones that no longer count towards its concurrency limit. */
   readonly #claims = new Set<SagaClaim>()
@@ -56,6 +57,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     })
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
     this.#runner = new SagaRunner(context, definition, this.#eagerStarts, this.#closed.signal)
+    this.#collector = new JobCollector(context, definition, this.#closed.signal)
     void this.#deliver()
     // `#listen` resolves when the store is closed. At that point, stop the periodic scan for ended sagas too, so that
     // its timer does not keep the process alive.
@@ -69,6 +71,13 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     await Promise.all([...this.#claims].map(({ ended }) => ended))
     this.#closed.abort()
     this.#writing.close()
+  }
+
+  /** Messages and the outcomes of jobs are delivered first, because they make their sagas due. */
+  async ifIdle(): Promise<string | undefined> {
+    if (this.#claims.size > 0) return undefined
+    await deliverIncoming(this.#context, this.#definition.name, {})
+    return (await this.#collector.collectNow()) && this.#claims.size === 0 ? this.loop.ifIdle() : undefined
   }
 
   /** Aborts the running steps, and releases their sagas to other workers. */
@@ -116,7 +125,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   #listen(): Promise<void> {
     const { signal } = this.#closed
     const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
-    const collector = new JobCollector(this.#context, this.#definition, signal)
+    const collector = this.#collector
     return task.loop(signal, async () => {
       // Without its separator, the prefix `in` also covers `incoming`.
       const range = prefixRange(rowKey(this.#definition.name, 'in').slice(0, -1))

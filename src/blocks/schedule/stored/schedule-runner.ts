@@ -37,6 +37,16 @@ export function runSchedules(context: BlockContext, options: RunnerOptions): Pro
   return new ScheduleRunner(context, options).run()
 }
 
+/** Whether a schedule of the queue is due, and has yet to fire. */
+export async function hasDueSchedule(
+  { store, runtime }: BlockContext,
+  queue: ScheduledQueue,
+): Promise<boolean> {
+  for await (const { key } of store.range(prefixRange(queue.rowKey('cron-timer')), { limit: 1 }))
+    return (timerOf(key)?.atMs ?? 0) <= runtime.clock.wallMs()
+  return false
+}
+
 class ScheduleRunner {
   readonly #context: BlockContext
   readonly #signal: AbortSignal

@@ -1,6 +1,7 @@
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { positionToText } from '../../../ports/event-log/position.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
@@ -10,6 +11,7 @@ import { errorText } from '../../core/error-text.ts'
 import { asHandler, type Closable, type CloseOptions, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import { groupState } from '../inspect.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { recordLogId } from '../topic-location.ts'
 import { Delivery, type DeliveryOptions, type HandlerOptions } from './delivery.ts'
@@ -82,6 +84,7 @@ export class GroupMember<Data> implements Closable {
   #lease: Lease | undefined
   readonly #closable: Closable
   #isClosing = false
+  #hasStopped = false
 
   constructor(context: TopicContext, options: GroupMemberOptions<Data>) {
     const { topic, concurrency } = options
@@ -143,6 +146,7 @@ export class GroupMember<Data> implements Closable {
     )
     this.#closable = closable(context, rows.where, {
       owner: this,
+      ...(context.remote === undefined && { ifIdle: () => this.#ifIdle() }),
       stop: () => this.#leave(),
       release: (reason) => this.#interrupt(reason),
     })
@@ -173,6 +177,17 @@ export class GroupMember<Data> implements Closable {
     for (const slot of this.#slots.values()) slot.abortHandlers(reason)
   }
 
+  /** See `IdleProbe`. The member is idle once its group has no lag, which includes retries and replayed dead letters. */
+  async #ifIdle(): Promise<string | undefined> {
+    const { store, log } = this.#context
+    if (this.#hasStopped) return 'stopped'
+    if (this.#options.runs.size > 0) return undefined
+    await this.#committer.flush()
+    const extent = await log.extent(this.#rows.topic)
+    const { events } = await groupState(store, log, this.#rows, extent, {})
+    return events === 0 && this.#options.runs.size === 0 ? positionToText(extent.end) : undefined
+  }
+
   async #leave(): Promise<void> {
     this.#isClosing = true
     this.#stop()
@@ -188,6 +203,7 @@ export class GroupMember<Data> implements Closable {
 
   /** Stops reading events and starting attempts. */
   #stop(): void {
+    this.#hasStopped = true
     this.#reader.close()
     void this.#scheduler.close()
     for (const timer of this.#malformed.values()) timer.cancel()
