@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
-import { DAY, fail, HOUR, MINUTE, range } from './helpers.ts'
+import { fail, HOUR, MINUTE, range } from './helpers.ts'
 
 test('close with whenIdle runs what is due, and the work that this creates, and leaves the rest', () =>
   inVirtualTime(async ({ start, sleep, runtime }) => {
@@ -29,7 +29,7 @@ test('close with whenIdle runs what is due, and the work that this creates, and 
       const order = dure.saga('order', async (steps) => {
         await steps.jobs('import', rows, [1, 2])
         await steps.step('publish', () => events.publish('imported').then(() => null))
-        await steps.sleep('wait', DAY)
+        await steps.sleep('wait', 2 * HOUR)
         await steps.step('remind', () => note('reminder'))
       })
       return { mails, rows, events, order }
@@ -43,7 +43,7 @@ test('close with whenIdle runs what is due, and the work that this creates, and 
     await sleep(HOUR + MINUTE)
     expect(await invoke()).toEqual(['mail digest', 'mail imported', 'mail later', 'row 1', 'row 2'])
     expect(await invoke()).toEqual([])
-    await sleep(DAY)
+    await sleep(2 * HOUR)
     expect(await invoke()).toEqual(['mail digest', 'reminder'])
   }))
 
@@ -78,17 +78,19 @@ test.each([undefined, () => 'a'])('close with whenIdle runs a batch that is stil
 )
 
 test('close with whenIdle waits neither for a paused queue, nor for retries, nor for an open circuit breaker', () =>
-  inVirtualTime(async ({ start, runtime }) => {
+  inVirtualTime(async ({ start, sleep, runtime }) => {
     const { dure } = start({ logger: recordingLogger() })
     const [paused, failing] = [dure.queue('paused'), dure.queue('failing')]
     await paused.pause()
     await Promise.all([paused.addMany(range(3)), failing.addMany(range(8))])
     await paused.work(() => fail('it must not run'))
-    await failing.work(() => fail(), { backoffMs: 0 })
+    await failing.work(() => fail())
+    await sleep(MINUTE)
     const startMs = runtime.clock.monotonicMs()
     await dure.close({ whenIdle: true })
     expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(3_000)
-    expect(await start().dure.queue('failing').count()).toMatchObject({ waiting: 8, failed: 0 })
+    const { waiting, delayed } = await start().dure.queue('failing').count()
+    expect([waiting > 0, waiting + delayed]).toEqual([true, 8])
   }))
 
 test('close with whenIdle runs the job of an invocation that was killed', () =>

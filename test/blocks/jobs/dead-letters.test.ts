@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { discardDeadLetter } from '../../../src/blocks/queue/admin.ts'
 import { internal } from '../../../src/foundation/internal.ts'
-import { collect, DAY, fail, HOUR, MINUTE, start } from './helpers.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { DAY, fail, HOUR, MINUTE, start } from './helpers.ts'
 
 test.each(['producer', 'worker'])(
   'a dead letter expires after the keepFailedMs of its %s, and frees its key',

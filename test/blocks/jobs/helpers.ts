@@ -2,8 +2,6 @@ import { onTestFinished } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { testDure } from '../../../src/proof/test-dure/test-dure.ts'
 
-export { collect } from '../../../src/proof/workloads/testing/collect.ts'
-
 export const MINUTE = 60_000
 export const HOUR = 60 * MINUTE
 export const DAY = 24 * HOUR

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { z } from 'zod'
-import { collect, DAY, fail, HOUR, MINUTE, range, start } from './helpers.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { DAY, fail, HOUR, MINUTE, range, start } from './helpers.ts'
 
 test("a job's own attempts and backoff replace those of its worker, also after a replay", async () => {
   const { dure } = await start()

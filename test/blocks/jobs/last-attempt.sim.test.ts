@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import type { TestDure } from '../../../src/proof/test-dure/test-dure.ts'
-import { collect, DAY, fail, HOUR, MINUTE, range, start } from './helpers.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { DAY, fail, HOUR, MINUTE, range, start } from './helpers.ts'
 
 type Handler = (item: {
   readonly data: number

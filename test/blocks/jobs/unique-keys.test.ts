@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { rowKey } from '../../../src/blocks/queue/job-rows.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
-import { collect, DAY, fail, MINUTE, range, start } from './helpers.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { DAY, fail, MINUTE, range, start } from './helpers.ts'
 
 test('an add is a duplicate while the job with its unique key waits, runs or retries', async () => {
   const { dure } = await start()
