@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -85,6 +85,27 @@ describe('the packed package without its optional dependencies', { timeout: 300_
       await dure.close()
     `)
     expect(outputOf(read)).toBe('1 sent to ann\n')
+  })
+
+  test('runs an application with unique and named jobs, true counts, last attempts and expiring dead letters', async () => {
+    await copyFile(new URL('testdata/photo-library.mjs', import.meta.url), join(project, 'photo-library.mjs'))
+    const output = outputOf(run(process.execPath, ['photo-library.mjs', server.urls[0]!]))
+    const [added, worked, repeated] = output.split('\n', 3).map((line) => JSON.parse(line))
+    expect(added).toEqual({
+      duplicates: 1_100,
+      waiting: 1_201,
+      gauge: '1201',
+      inSql: [{ name: 'extract:EXIF', state: 'waiting' }],
+    })
+    expect(worked).toEqual({ resized: 1_200, markedAsFailed: [2], cleanups: 1, running: 0, runningMax: 50 })
+    expect(repeated).toEqual({
+      isDuplicate: [false, false],
+      inSql: [
+        { name: 'extract:EXIF', state: 'waiting', count: 1 },
+        { name: 'resize', state: 'done', count: 1_200 },
+        { name: 'resize', state: 'waiting', count: 1 },
+      ],
+    })
   })
 
   test('runs tests in virtual time, also on a simulated cluster', () => {

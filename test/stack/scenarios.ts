@@ -71,7 +71,19 @@ export const nextServer =
     const worker = project.start(project.documented('node worker.mjs'), env)
     await signUpTwice(project.start(start, env), worker)
     expect(await worker.stop(), worker.output()).toBe(0)
+
+    await signUpForCron(project.start(start, { ...(await database()), CRON_SECRET: 'secret' }))
   }
+
+/** With no worker running, the cron route sends the mail before it responds. */
+async function signUpForCron(server: Program): Promise<void> {
+  const url = await server.printed(ADDRESS)
+  await fetch(`${url}/signups`, { method: 'POST', body: JSON.stringify({ email: 'cron@example.com' }) })
+  expect((await fetch(`${url}/cron`)).status).toBe(401)
+  expect(server.output()).not.toContain('sent a welcome mail')
+  expect((await fetch(`${url}/cron`, { headers: { authorization: 'Bearer secret' } })).status).toBe(200)
+  await server.printed(/sent a welcome mail to cron@example.com/)
+}
 
 export const nextHotReload: Scenario = async ({ project, database }) => {
   const edit = (revision: number) =>
