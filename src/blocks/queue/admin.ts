@@ -13,6 +13,9 @@ import { findDeadLetter, findJob } from './find-job.ts'
 import type { JobOptions } from './job-options.ts'
 import type { Queue } from './queue.ts'
 
+export { COUNT_MAX, JOB_NAME_CHARACTERS_MAX } from './job-options.ts'
+export { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
+
 /** Like `queue.addMany`, but each job has its own options. */
 export async function addEach(
   context: BlockContext,
@@ -62,7 +65,7 @@ interface Selection {
 }
 
 /**
- * Replays the dead letters with these ids, or else all that match `key` and `name`, in order. Returns the ids that it
+ * Replays the dead letters with these ids, or else all, in order, if they match `key` and `name`. Returns the ids that it
  * replayed, and the error of each dead letter that it had to leave.
  */
 export async function replaySelected(
@@ -73,21 +76,21 @@ export async function replaySelected(
 ): Promise<{ readonly replayed: Set<string>; readonly refused: Map<string, DureError> }> {
   /** The ids under which dead letters were selected, which may be their displaced ids. */
   const selected = new Map<string, string>()
+  const matches = (row: StoredRow): boolean => {
+    const { metadata } = decodeLetter(row)
+    return (key === undefined || metadata.group === key) && (name === undefined || metadata.name === name)
+  }
   async function* pages(): AsyncGenerator<StoredRow[]> {
     for (const id of new Set(ids)) {
       // `findJob` may scan the queue for an unknown id.
       if ((await findDeadLetter(context, queue, id, call)) === undefined) continue
       const { live, dead } = await findJob(context, queue, id, call)
-      if (live !== undefined || dead === undefined) continue
+      if (live !== undefined || dead === undefined || !matches(dead)) continue
       selected.set(dead.version + text(dead.key), id)
       yield [dead]
     }
     if (ids !== undefined) return
-    for await (const page of pagesOf(context, queue, {}, call))
-      yield page.filter((row) => {
-        const { metadata } = decodeLetter(row)
-        return (key === undefined || metadata.group === key) && (name === undefined || metadata.name === name)
-      })
+    for await (const page of pagesOf(context, queue, {}, call)) yield page.filter(matches)
   }
   const replayed = new Set<string>()
   const refused = new Map<string, DureError>()

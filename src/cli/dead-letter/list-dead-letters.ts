@@ -2,24 +2,28 @@ import { type AnyDeadLetter, findDeadLetters } from '../../app/find-dead-letters
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
-import { type Cell, renderTable } from '../../terminal/table.ts'
+import type { Cell } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { labelCell, NAME_CHARACTERS_MAX, renderUsedColumns } from '../queue/format-job.ts'
 
 const ERROR_CHARACTERS_MAX = 60
+/** Leaves room for a UUID with a prefix, because `replay` and `discard` accept a key. */
+const KEY_CHARACTERS_MAX = 48
 /** The default limit of the table, which is built in memory. JSON is streamed, and has no default limit. */
 export const TABLE_ROWS = 1_000
 
 interface ListOptions extends GlobalOptions {
+  readonly name?: string
   readonly stack?: boolean
   readonly limit?: number
   readonly after?: string
 }
 
-/** A dead letter without its data, which may be large. */
-type Summary = Pick<AnyDeadLetter, 'id' | 'attempts' | 'failedAtMs' | 'error'> & {
-  readonly key: string | undefined
-}
+const COLUMNS = ['ID', 'NAME', 'KEY', 'ATTEMPTS', 'FAILED', 'ERROR'].map((title) => ({
+  title,
+  align: 'left' as const,
+}))
 
 /** Implements `dure dead-letter list`. */
 export async function listDeadLetters(
@@ -28,44 +32,44 @@ export async function listDeadLetters(
   options: ListOptions,
 ): Promise<void> {
   const { timeoutMs, after, json, stack, limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
-  const summaries: Summary[] = []
+  const rows: Cell[][] = []
   let count = 0
   let lastId = ''
   const hasMore = await withStore(context, options, 'dead-letter list', async (store) => {
     for await (const letter of findDeadLetters(store, name, { timeoutMs, after })) {
+      if (options.name !== undefined && letter.name !== options.name) continue
       if (count === limit) return true
-      const { id, key, attempts, failedAtMs, error } = letter
       if (json) await writeJson(context, toJson(letter))
       else if (stack) await writeData(context, `${count === 0 ? '' : '\n'}${withStack(letter)}`)
-      else summaries.push({ id, key, attempts, failedAtMs, error: shortened(printable(error)) })
+      else rows.push(rowOf(letter))
       count++
-      lastId = id
+      lastId = letter.id
     }
     return false
   })
-  if (summaries.length > 0) await writeTable(context, summaries)
+  if (rows.length > 0) await writeData(context, renderUsedColumns(COLUMNS, rows, context.styles.stdout))
   if (hasMore) say(context, `there are more dead letters: continue with --after ${JSON.stringify(lastId)}`)
-  if (count === 0 && !json)
-    say(context, `${name} has no dead letters${after === undefined ? '' : ` after ${printable(after)}`}`)
+  if (count > 0 || json) return
+  const named = options.name === undefined ? '' : ` named ${options.name}`
+  say(
+    context,
+    printable(`${name} has no dead letters${named}${after === undefined ? '' : ` after ${after}`}`),
+  )
 }
 
-function writeTable(context: CommandContext, summaries: readonly Summary[]): Promise<void> {
-  const hasKeys = summaries.some(({ key }) => key !== undefined)
-  const titles = ['ID', ...(hasKeys ? ['KEY'] : []), 'ATTEMPTS', 'FAILED', 'ERROR']
-  const columns = titles.map((title) => ({ title, align: 'left' as const }))
-  const rows = summaries.map(({ id, key = '', attempts, failedAtMs, error }): Cell[] => [
-    { text: printable(id) },
-    ...(hasKeys ? [{ text: printable(key) }] : []),
-    { text: `${attempts}×` },
-    { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
-    { text: error, tone: 'bad' },
-  ])
-  return writeData(context, renderTable(columns, rows, context.styles.stdout))
-}
+const rowOf = ({ id, name, key, attempts, failedAtMs, error }: AnyDeadLetter): Cell[] => [
+  { text: printable(id) },
+  labelCell(name, NAME_CHARACTERS_MAX),
+  labelCell(key, KEY_CHARACTERS_MAX),
+  { text: `${attempts}×` },
+  { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
+  { text: shortened(printable(error)), tone: 'bad' },
+]
 
-function withStack({ id, key, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
+function withStack({ id, name, key, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
   const lines = (errorDetails === undefined ? error : formatErrorDetails(errorDetails)).split('\n')
-  const label = printable(key === undefined ? id : `${id} (key ${key})`)
+  const notes = [name, key === undefined ? undefined : `key ${key}`].filter((note) => note !== undefined)
+  const label = printable(notes.length === 0 ? id : `${id} (${notes.join(', ')})`)
   const title = `${label}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}`
   return `${title}\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`
 }

@@ -1,7 +1,8 @@
 import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
 import { stringifyAnyDepth } from '../../foundation/json/json-depth.ts'
 import { formatDuration } from '../../terminal/format.ts'
-import { printable, type Tone } from '../../terminal/style.ts'
+import { printable, type Style, type Tone } from '../../terminal/style.ts'
+import { type Cell, type Column, renderTable } from '../../terminal/table.ts'
 
 export const tones: Readonly<Record<JobPhase, Tone>> = {
   waiting: 'plain',
@@ -23,6 +24,30 @@ export function formatRelative(atMs: number): string {
 export function oneLine(text: string, charactersMax: number): string {
   const escaped = printable(text.slice(0, charactersMax + 1).toWellFormed())
   return escaped.length > charactersMax ? `${escaped.slice(0, charactersMax - 1).toWellFormed()}…` : escaped
+}
+
+/**
+ * Fits a job's name or key into a table cell. It leaves out the middle, because keys such as paths and URLs often differ
+ * only at their end.
+ */
+export function labelCell(label: string | undefined, charactersMax: number): Cell {
+  const text = printable(label ?? '')
+  if (text.length <= charactersMax) return { text }
+  const endLength = Math.floor(charactersMax / 2)
+  return { text: `${text.slice(0, charactersMax - endLength - 1)}…${text.slice(-endLength)}`.toWellFormed() }
+}
+
+export const NAME_CHARACTERS_MAX = 32
+
+/** Renders a table without the columns in which every cell is empty. */
+export function renderUsedColumns(columns: readonly Column[], rows: readonly Cell[][], style: Style): string {
+  const used = columns.map((_, at) => rows.some((row) => row[at]!.text !== ''))
+  const isUsed = (_: unknown, at: number): boolean => used[at]!
+  return renderTable(
+    columns.filter(isUsed),
+    rows.map((row) => row.filter(isUsed)),
+    style,
+  )
 }
 
 export const formatValue = (value: unknown, charactersMax: number): string =>

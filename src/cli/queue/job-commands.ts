@@ -14,6 +14,7 @@ import { showJob } from './show-job.ts'
 export function addJobCommands(program: Command, context: CommandContext): void {
   const job = withExamples(program.command('job'), [
     ['dure job list hooks --state delayed --key acme', 'lists the delayed jobs of one key'],
+    ['dure job list media --state failed --name resize', 'lists the failed jobs with one name'],
     ['dure job show exports export-17 --watch', 'prints its progress until it has ended'],
     ['dure job cancel exports export-17 --reason "wrong month"', 'also stops it if it is running'],
     ['dure job retry mails welcome-alice', 'runs it now, if it is delayed or has failed'],
@@ -22,6 +23,7 @@ export function addJobCommands(program: Command, context: CommandContext): void 
     .command('list <queue>')
     .description('list the running jobs, then those that wait, then those that have ended')
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(JOB_PHASES))
+    .option('--name <name>', 'only jobs with this name')
     .option('--key <key>', 'only jobs with this key')
     .option(
       '--limit <count>',

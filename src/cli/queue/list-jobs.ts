@@ -1,10 +1,19 @@
 import { Dure } from '../../app/dure.ts'
 import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
 import { printable } from '../../terminal/style.ts'
-import { type Cell, type Column, renderTable } from '../../terminal/table.ts'
+import type { Cell, Column } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
-import { formatRelative, formatValue, jobToJson, oneLine, tones } from './format-job.ts'
+import {
+  formatRelative,
+  formatValue,
+  jobToJson,
+  labelCell,
+  NAME_CHARACTERS_MAX,
+  oneLine,
+  renderUsedColumns,
+  tones,
+} from './format-job.ts'
 
 /**
  * The default number of jobs that `dure job list` shows in its table. JSON output is streamed, and has no default
@@ -14,13 +23,16 @@ export const TABLE_ROWS = 50
 const KEY_CHARACTERS_MAX = 24
 const DETAIL_CHARACTERS_MAX = 48
 
-const COLUMNS: readonly Column[] = ['ID', 'KEY', 'STATE', 'ATTEMPTS', 'TIME', 'DETAIL'].map((title) => ({
-  title,
-  align: title === 'ATTEMPTS' ? 'right' : 'left',
-}))
+const COLUMNS: readonly Column[] = ['ID', 'NAME', 'KEY', 'STATE', 'ATTEMPTS', 'TIME', 'DETAIL'].map(
+  (title) => ({
+    title,
+    align: title === 'ATTEMPTS' ? 'right' : 'left',
+  }),
+)
 
 interface ListOptions extends GlobalOptions {
   readonly state?: JobPhase
+  readonly name?: string
   readonly key?: string
   readonly limit?: number
   readonly after?: string
@@ -28,12 +40,13 @@ interface ListOptions extends GlobalOptions {
 
 /** Implements `dure job list`. */
 export async function listJobs(context: CommandContext, queue: string, options: ListOptions): Promise<void> {
-  const { timeoutMs, state, key, after, json, limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
+  const { timeoutMs, state, name, key, after, json } = options
+  const { limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
   const rows: Cell[][] = []
   let count = 0
   let cursor = ''
   const hasMore = await withStore(context, options, 'job list', async (store) => {
-    for await (const job of new Dure(store).queue(queue).list({ state, key, after, timeoutMs })) {
+    for await (const job of new Dure(store).queue(queue).list({ state, name, key, after, timeoutMs })) {
       if (count++ === limit) return true
       if (json) await writeJson(context, jobToJson(job))
       else rows.push(rowOf(job))
@@ -41,17 +54,14 @@ export async function listJobs(context: CommandContext, queue: string, options: 
     }
     return false
   })
-  if (rows.length > 0) {
-    const isUsed = (_: unknown, at: number): boolean => rows.some((row) => row[at]!.text !== '')
-    const cells = rows.map((row) => row.filter(isUsed))
-    await writeData(context, renderTable(COLUMNS.filter(isUsed), cells, context.styles.stdout))
-  }
+  if (rows.length > 0) await writeData(context, renderUsedColumns(COLUMNS, rows, context.styles.stdout))
   if (hasMore) say(context, `there are more jobs: continue with --after ${cursor}`)
   if (count > 0 || json) return
   const which = [
     after !== undefined && 'more',
     state,
     'jobs',
+    name !== undefined && `named ${printable(name)}`,
     key !== undefined && `with the key ${printable(key)}`,
   ]
   say(context, `${queue} has no ${which.filter(Boolean).join(' ')}`)
@@ -59,7 +69,8 @@ export async function listJobs(context: CommandContext, queue: string, options: 
 
 const rowOf = (job: JobState): Cell[] => [
   { text: printable(job.id) },
-  { text: oneLine(job.key ?? '', KEY_CHARACTERS_MAX) },
+  labelCell(job.name, NAME_CHARACTERS_MAX),
+  labelCell(job.key, KEY_CHARACTERS_MAX),
   { text: job.state, tone: tones[job.state] },
   { text: String(job.attempts) },
   { text: timeOf(job) },

@@ -2,10 +2,12 @@ import { type ActivitySummary, type Latency, readActivity } from '../../blocks/q
 import { formatCount } from '../../foundation/text/counted.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
-import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { labelCell } from './format-job.ts'
+
+const KEY_CHARACTERS_MAX = 64
 
 /** Implements `dure queue activity`. */
 export async function showActivity(
@@ -32,12 +34,12 @@ export async function showActivity(
     ),
     ...table(
       ['BUSIEST KEY', 'DONE', 'FAILED'],
-      busiestKeys.map((each) => [{ text: printable(each.key) }, ...countCells(each)]),
+      busiestKeys.map((each) => [labelCell(each.key, KEY_CHARACTERS_MAX), ...countCells(each)]),
     ),
     ...table(
       ['KEY', 'BACKLOG'],
       backlogs.keys.map(({ key, jobs, isPartial }) => [
-        { text: printable(key) },
+        labelCell(key, KEY_CHARACTERS_MAX),
         { text: `${formatCount(jobs)}${isPartial ? '+' : ''}` },
       ]),
     ),

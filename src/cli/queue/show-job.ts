@@ -11,7 +11,7 @@ import { formatRelative, formatValue, jobToJson, noSuchJob, oneLine, tones } fro
 /** Maximum characters shown of one of the job's values. Longer values are truncated, except with `--json`. */
 const VALUE_CHARACTERS_MAX = 1_000
 const LINE_CHARACTERS_MAX = 80
-const LABEL_WIDTH = 10
+const LABEL_WIDTH = 12
 
 const FAILURE_COLUMNS: readonly Column[] = [
   { title: 'ATTEMPT', align: 'right' },
@@ -65,7 +65,9 @@ function renderJob(job: JobState, style: Style): string {
     atMs === undefined ? '' : `${formatRelative(atMs)}  ${style('quiet', new Date(atMs).toISOString())}`
   const hasOwnError = error !== undefined && errorDetails === undefined && state !== 'expired'
   const fields = {
+    name: printable(job.name ?? ''),
     key: printable(job.key ?? ''),
+    'unique key': printable(job.uniqueKey ?? ''),
     priority: job.priority ? String(job.priority) : '',
     attempts: String(job.attempts),
     added: time(job.addedAtMs),

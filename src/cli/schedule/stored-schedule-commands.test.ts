@@ -14,10 +14,12 @@ test('stored schedules are listed, paused, run and removed', async () => {
     })
   expect((await run('list')).stderr).toContain('has no stored schedules')
   const digests = new Dure(new ReferenceStore(model)).queue<string>('digests')
-  await digests.schedules.put('alice', { cron: '0 9 * * *', timeZone: 'Asia/Seoul' }, 'hello')
+  await digests.schedules.put('alice', { cron: '0 9 * * *', timeZone: 'Asia/Seoul' }, 'hello', {
+    name: 'daily',
+  })
 
   expect((await run('list')).stdout).toMatch(
-    /^SCHEDULE .*\nalice +0 9 \* \* \* Asia\/Seoul +\S+ 00:00:00Z +0 +0\s*$/,
+    /^SCHEDULE .*\nalice +daily +0 9 \* \* \* Asia\/Seoul +\S+ 00:00:00Z +0 +0\s*$/,
   )
   expect((await run('pause', 'alice')).stderr).toContain('paused the schedule alice')
   expect(JSON.parse((await run('list', 'alice', '--json')).stdout)).toMatchObject({

@@ -3,10 +3,11 @@ import { Dure } from '../../app/dure.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
-import { type Cell, renderTable } from '../../terminal/table.ts'
+import type { Cell } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
+import { labelCell, NAME_CHARACTERS_MAX, renderUsedColumns } from '../queue/format-job.ts'
 import { formatTime } from './list-schedules.ts'
 
 type Schedules = ReturnType<Dure['queue']>['schedules']
@@ -70,9 +71,9 @@ export async function listStoredSchedules(
   })
   if (options.json || (only !== undefined && rows.length === 0)) return
   if (rows.length === 0) return say(context, `the queue ${options.queue} has no stored schedules`)
-  const titles = ['SCHEDULE', 'WHEN', 'NEXT', 'FIRED', 'SKIPPED', 'LAST JOB']
+  const titles = ['SCHEDULE', 'JOB NAME', 'WHEN', 'NEXT', 'FIRED', 'SKIPPED', 'LAST JOB']
   const columns = titles.map((title) => ({ title, align: 'left' as const }))
-  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  await writeData(context, renderUsedColumns(columns, rows, context.styles.stdout))
 }
 
 /** Implements `dure schedule remove --queue`. */
@@ -89,8 +90,18 @@ export async function removeStoredSchedule(
   else reportMissing(context, id, options)
 }
 
-const rowOf = ({ id, when, isPaused, nextAt, fired, skipped, lastJobId = '' }: StoredSchedule): Cell[] => [
+const rowOf = ({
+  id,
+  name,
+  when,
+  isPaused,
+  nextAt,
+  fired,
+  skipped,
+  lastJobId = '',
+}: StoredSchedule): Cell[] => [
   { text: printable(id) },
+  labelCell(name, NAME_CHARACTERS_MAX),
   {
     text:
       'cron' in when ? printable(`${when.cron} ${when.timeZone}`) : `every ${formatDuration(when.everyMs)}`,

@@ -1,9 +1,14 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import { addEach, discardDeadLetter, replaySelected } from '../../../blocks/queue/admin.ts'
+import {
+  addEach,
+  discardDeadLetter,
+  KEY_CHARACTERS_MAX,
+  replaySelected,
+  storedKey,
+} from '../../../blocks/queue/admin.ts'
 import { hasEnded } from '../../../blocks/queue/handle/job-state.ts'
 import { jobHandleOf, listJobPage, readJob, readPerKey } from '../../../blocks/queue/inspect.ts'
-import { KEY_CHARACTERS_MAX, storedKey } from '../../../blocks/queue/keys/long-keys.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { problemSchema, toProblem } from '../../transport/problem.ts'

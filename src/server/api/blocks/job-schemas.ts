@@ -1,7 +1,6 @@
 import * as z from 'zod'
+import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX, KEY_CHARACTERS_MAX } from '../../../blocks/queue/admin.ts'
 import type { JobState } from '../../../blocks/queue/handle/job-state.ts'
-import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX } from '../../../blocks/queue/job-options.ts'
-import { KEY_CHARACTERS_MAX } from '../../../blocks/queue/keys/long-keys.ts'
 import type { AddOptions } from '../../../blocks/queue/queue-options.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { durationMs, errorDetails, identifier, pageOf } from '../schemas.ts'
@@ -81,12 +80,10 @@ export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): Omit<AddOptio
 
 export const addedJob = z.object({
   id: z.string(),
-  is_duplicate: z
-    .boolean()
-    .meta({
-      description:
-        'True if no job was added, because another has the same unique, idempotency or debounce key. `id` then names that job.',
-    }),
+  is_duplicate: z.boolean().meta({
+    description:
+      'True if no job was added, because another has the same unique, idempotency or debounce key. `id` then names that job.',
+  }),
 })
 
 const jobState = z.enum(['waiting', 'delayed', 'running', 'done', 'failed', 'cancelled', 'expired'])
@@ -124,12 +121,9 @@ const jobSummary = jobFields.extend({
 export const jobPage = pageOf(jobSummary)
 
 export const jobDetails = jobFields.extend({
-  data: z
-    .unknown()
-    .optional()
-    .meta({
-      description: 'Kept until the job ends, and while it is a dead letter. Missing if the job has none.',
-    }),
+  data: z.unknown().optional().meta({
+    description: 'Kept until the job ends, and while it is a dead letter. Missing if the job has none.',
+  }),
   progress: z.unknown().optional(),
   result: z.unknown().optional(),
   failures: z

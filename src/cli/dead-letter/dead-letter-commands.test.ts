@@ -1,0 +1,87 @@
+import { expect, test } from 'vitest'
+import { testDure } from '../../entries/testing.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
+
+const LONG = `${'folder/'.repeat(500)}a.png`
+
+async function setUp() {
+  const dure = await testDure({ logger: { warn() {}, error() {} } })
+  const media = dure.queue('media')
+  // A command closes its store when it ends.
+  const store = new Proxy<KeyValueStore>(dure.store, {
+    get(target, name) {
+      const value = Reflect.get(target, name)
+      if (name === 'close' || name === Symbol.asyncDispose) return async () => {}
+      return typeof value === 'function' ? value.bind(target) : value
+    },
+  })
+  const run = (...args: readonly string[]) =>
+    runInProcess(['--connect', '127.0.0.1:7001', ...args], { store: () => store })
+  const failAll = async (): Promise<void> => {
+    const jobs = await media.remote.claim({ max: 10 })
+    await media.remote.fail(
+      jobs.map(({ id, token }) => ({ id, token, error: 'down', action: 'dead-letter' })),
+    )
+  }
+  return { dure, media, run, failAll, [Symbol.asyncDispose]: () => dure.close() }
+}
+
+test('jobs and dead letters show their names, and are selected by name', async () => {
+  await using world = await setUp()
+  const { media, run, failAll } = world
+  const { id } = await media.add(undefined, { name: 'resize\u001b[2J', key: LONG, uniqueKey: 'a.png' })
+  await media.add(2, { name: 'scan', idempotencyKey: 'b' })
+  await failAll()
+  for (const noun of ['job', 'dead-letter']) {
+    const { stdout } = await run(noun, 'list', 'media')
+    expect(stdout).toMatch(/^ID +NAME +KEY .*\n\w+ +resize\S+ +folder\S+…\S+\/a\.png .*\nb +scan .*\n$/)
+    expect(stdout).not.toContain('\u001b')
+    expect(JSON.parse((await run(noun, 'list', 'media', '--name', 'scan', '--json')).stdout)).toMatchObject({
+      id: 'b',
+      name: 'scan',
+    })
+    expect((await run(noun, 'list', 'media', '--name', 'crop')).stderr).toMatch(
+      /^media has no .* named crop\n$/,
+    )
+  }
+  expect((await run('dead-letter', 'list', 'media', '--stack')).stdout).toContain('b (scan): failed at')
+  expect((await run('job', 'show', 'media', id)).stdout).toMatch(
+    /\nname +resize.*\nkey .*\nunique key +a\.png\n/,
+  )
+  expect((await run('dead-letter', 'replay', 'media', 'b', '--name', 'crop')).code).toBe(1)
+  expect((await run('dead-letter', 'replay', 'media', '--name', 'scan')).stderr).toBe('1 replayed\n')
+  expect(await media.get(id).state()).toMatchObject({ state: 'failed' })
+})
+
+test.for([[[]], [['acme']]])(
+  'a replay reports a unique key that is taken, and continues (%j)',
+  async ([key]) => {
+    await using world = await setUp()
+    const { media, run, failAll } = world
+    await media.add(1, { key: 'acme', uniqueKey: 'a.png' })
+    await media.add(2, { key: 'acme' })
+    await failAll()
+    const { id } = await media.add(3, { uniqueKey: 'a.png' })
+    expect(await run('dead-letter', 'replay', 'media', ...key!)).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(`the pending job ${id} has its unique key.*\n1 replayed\n$`),
+    })
+  },
+)
+
+test.for([
+  ['replay', '1 replayed\n'],
+  ['discard', '1 removed\n'],
+] as const)('%s accepts a long idempotency key and a displaced id', async ([action, stderr]) => {
+  await using world = await setUp()
+  const { dure, media, run, failAll } = world
+  await media.addMany([LONG, 'ann'], { idempotencyKey: String })
+  await failAll()
+  expect(await run('dead-letter', action, 'media', LONG)).toMatchObject({ code: 0, stderr })
+  await dure.advance(25 * 3_600_000)
+  await media.add(2, { idempotencyKey: 'ann' })
+  const [displaced] = /^ann~\w+/m.exec((await run('job', 'list', 'media')).stdout)!
+  expect(await run('dead-letter', action, 'media', displaced)).toMatchObject({ code: 0, stderr })
+  expect(await media.count()).toMatchObject({ failed: 0 })
+})

@@ -1,0 +1,70 @@
+import { Dure } from '../../app/dure.ts'
+import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-letters.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
+import { discardDeadLetter, replaySelected, storedKey } from '../../blocks/queue/admin.ts'
+import { internal } from '../../foundation/internal.ts'
+import { printable } from '../../terminal/style.ts'
+import { type CommandContext, say, withStore } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
+import type { GlobalOptions } from '../options.ts'
+
+/**
+ * Replays or discards the dead letters with this id or key, or all of them if `id` is undefined. One that cannot be
+ * replayed is reported, and does not stop the others.
+ */
+export async function resolveDeadLetters(
+  context: CommandContext,
+  action: 'replay' | 'discard',
+  name: string,
+  id: string | undefined,
+  options: GlobalOptions & { readonly name?: string },
+): Promise<void> {
+  const call = { timeoutMs: options.timeoutMs }
+  const storedId = id === undefined ? undefined : storedKey(id)
+  let count = 0
+  let refusals = 0
+  const refuse = ({ message }: Error): void => {
+    refusals++
+    say(context, printable(message))
+  }
+  await withStore(context, options, 'dead-letter', async (store) => {
+    const dure = new Dure(store)
+    const resolveJobs = async (one: string | undefined): Promise<number> => {
+      const queue = dure.queue(name)
+      const blocks = dure[internal].context
+      if (action === 'discard')
+        return one === undefined
+          ? queue.discardDeadLetters(call)
+          : Number(await discardDeadLetter(blocks, name, one, call))
+      const selection = { ids: one === undefined ? undefined : [one], name: options.name }
+      const { replayed, refused } = await replaySelected(blocks, name, selection, call)
+      for (const error of refused.values()) refuse(error)
+      return replayed.size
+    }
+    if (id === undefined && name !== OUTBOX) count += await resolveJobs(undefined)
+    let isListed = false
+    for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
+      if (id !== undefined && ![id, storedId].includes(letter.id) && letter.key !== id) continue
+      isListed = true
+      if (options.name !== undefined && letter.name !== options.name) continue
+      try {
+        if (await letter[action](call)) count++
+      } catch (error) {
+        if (!hasCode(error, 'not-unique')) throw error
+        refuse(error as Error)
+      }
+    }
+    // `dure job list` shows a dead letter under another id if a later job has reused its own.
+    if (id && !isListed && name !== OUTBOX) count += await resolveJobs(storedId)
+  })
+  const isMissing = id !== undefined && count + refusals === 0
+  if (isMissing || refusals > 0) context.exitCode = exitCodes.no
+  if (!isMissing) return say(context, `${count} ${action === 'replay' ? 'replayed' : 'removed'}`)
+  const named = options.name === undefined ? '' : ` named ${options.name}`
+  say(
+    context,
+    printable(
+      `${name} has no dead letter${named} with the id or key ${id}: see \`dure dead-letter list ${name}\``,
+    ),
+  )
+}
