@@ -14,4 +14,6 @@ export interface Trouble {
   readonly where: string
   /** The latest error, or a description of what is unusual. */
   readonly error: string
+  /** The name of the job that the error belongs to, if it has one. */
+  readonly jobName?: string
 }

@@ -11,7 +11,7 @@ export interface CountedTrouble extends Trouble {
 export const bodyOf = (troubles: readonly CountedTrouble[]): string =>
   JSON.stringify({ text: troubles.map(lineOf).join('\n'), troubles })
 
-function lineOf({ kind, where, error, count }: CountedTrouble): string {
+function lineOf({ kind, where, error, jobName, count }: CountedTrouble): string {
   const [one, noun] = where.startsWith('queue ') ? ['a job', 'job'] : ['an event', 'event']
   const what = {
     'dead-letter': `dead-lettered ${count === 1 ? one : `${count} ${noun}s`}. Last error`,
@@ -22,7 +22,8 @@ function lineOf({ kind, where, error, count }: CountedTrouble): string {
     unusual: 'shows unusual activity',
     cluster: 'reports',
   }[kind]
-  return `Dure: ${where} ${what}: \`${escapeMarkup(error)}\``
+  const job = jobName === undefined ? '' : ` (job \`${escapeMarkup(jobName)}\`)`
+  return `Dure: ${where} ${what}${job}: \`${escapeMarkup(error)}\``
 }
 
 /**

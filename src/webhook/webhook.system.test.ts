@@ -2,6 +2,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, test, vi } from 'vitest'
+import { Dure } from '../app/dure.ts'
+import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
 import { webhook } from './webhook.ts'
 
 test('trouble is posted as text for people and as data for programs', async () => {
@@ -21,7 +24,16 @@ test('trouble is posted as text for people and as data for programs', async () =
   await expect.poll(() => bodies.length, { timeout: 10_000 }).toBe(2)
   webhook(url)({ kind: 'stuck', where: 'saga trip/o-1', error: 'no undo' })
   await expect.poll(() => bodies.length, { timeout: 10_000 }).toBe(3)
+  await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  const media = dure.queue('media')
+  await media.add(1, { name: '<!here> resize' })
+  await media.work(() => Promise.reject(new Error('down')), { attempts: 1, onTrouble: webhook(url) })
+  await expect.poll(() => bodies.length, { timeout: 10_000 }).toBe(4)
   server.close()
+  expect(JSON.parse(bodies[3]!)).toMatchObject({
+    text: 'Dure: queue media dead-lettered a job. Last error (job `&lt;!here&gt; resize`): `down`',
+    troubles: [{ jobName: '<!here> resize' }],
+  })
   expect(JSON.parse(bodies[2]!).text).toBe(
     'Dure: saga trip/o-1 cannot continue without intervention. Last error: `no undo`',
   )

@@ -36,14 +36,14 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     waiting.clear()
     setTimeout(send, THROTTLE_MS).unref()
   }
-  return ({ kind, where, error }) => {
+  return ({ kind, where, error, jobName }) => {
     // Unsent reports with the same `name` are merged, keeping only the last error. Different cluster alerts must not be
     // merged, because each is raised only once and would be lost. So their `name` includes the error text.
     const name = `${kind} ${where} ${kind === 'cluster' ? error : ''}`
     const count = (waiting.get(name)?.count ?? 0) + 1
     // Reinsert, so that the most recent trouble comes last.
     waiting.delete(name)
-    waiting.set(name, { kind, where, error, count })
+    waiting.set(name, { kind, where, error, jobName, count })
     if (!isQuiet) send()
   }
 }

@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import { spanLabel } from '../../server/traces/span-label.ts'
 import { orderSpans } from '../../server/traces/span-order.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
@@ -30,11 +31,11 @@ export async function showTrace(context: CommandContext, id: string, options: Gl
   }))
   const rows = orderSpans(trace.parts).map(({ part, depth }): Cell[] => [
     { text: printable(part.service) },
-    { text: '  '.repeat(depth) + printable(part.name) },
+    { text: '  '.repeat(depth) + printable(spanLabel(part).title) },
     { text: moment(part.started_ms - trace.started_ms), tone: 'quiet' },
     { text: formatDuration(part.took_ms) },
     part.error === null
-      ? { text: printable(Object.values(part.details).join(' ')), tone: 'quiet' }
+      ? { text: printable(spanLabel(part).details), tone: 'quiet' }
       : { text: printable(part.error), tone: 'bad' },
   ])
   const finding = context.styles.stdout('strong', printable(trace.finding))

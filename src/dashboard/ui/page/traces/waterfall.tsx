@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks'
+import { spanLabel } from '../../../../server/traces/span-label.ts'
 import { type NestedSpan, orderSpans } from '../../../../server/traces/span-order.ts'
 import type { TraceJson } from '../../../../server/traces/traces-json.ts'
 import { formatDuration } from '../../common/scale.ts'
@@ -66,16 +67,16 @@ interface SpanRowProps extends NestedSpan {
 }
 
 function SpanRow({ part, depth, isNewService, isFound, left, width }: SpanRowProps) {
-  const details = Object.values(part.details).join(' ')
+  const { title, details } = spanLabel(part)
   return (
     <tr class={`${part.error === null ? '' : 'failed'} ${isFound ? 'found' : ''}`}>
       <th
         scope="row"
-        title={`${part.name} ${part.error ?? details}`}
+        title={`${title} ${part.error ?? details}`}
         style={{ '--depth': Math.min(depth, DEPTH_MAX) }}
       >
         {isNewService && <b>{part.service} </b>}
-        {part.name}
+        {title}
         {part.error !== null ? (
           <span class="problem"> {part.error}</span>
         ) : (
