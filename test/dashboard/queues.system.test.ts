@@ -159,6 +159,55 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     await page.keyboard.press('Escape')
   })
 
+  test('names are shown and filtered as text, and a retry reports a unique key that is taken', async () => {
+    const media = dure.queue<unknown>('media')
+    const key = 'W'.repeat(4_096)
+    const jobs = [
+      await media.add(undefined, { name: MARKUP, key, uniqueKey: 'a.png' }),
+      await media.add(2, { name: 'scan' }),
+      await media.add(3, { name: 'resize' }),
+    ]
+    const [taken, scan, done] = jobs.map(({ id }) => id)
+    const worker = await media.work(
+      ({ name }) => (name === 'resize' ? undefined : Promise.reject(new Error('down'))),
+      { attempts: 1, outageMs: 0, onTrouble() {} },
+    )
+    await Promise.allSettled(jobs.map((job) => job.result()))
+    await worker.close()
+    await media.add(4, { uniqueKey: 'a.png' })
+    const expectNoOverflow = async () =>
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(1280)
+
+    await open('/media?state=done')
+    await rows().toEqual([`resize ${done}`])
+    await link('Failed 2').click()
+    await rows().toEqual([`${MARKUP} ${taken}`, `scan ${scan}`])
+    await page.getByRole('textbox', { name: 'Name' }).fill(MARKUP)
+    await button('Filter').click()
+    await rows().toEqual([`${MARKUP} ${taken}`])
+    await expectNoOverflow()
+    await expectAccessibleText()
+    await button('Retry all').click()
+    const dialog = page.getByRole('dialog', { name: `Retry all failed jobs named ${MARKUP}?` })
+    await confirm()
+    expect(await dialog.getByRole('alert').textContent()).toBe(
+      'Retried 0 jobs. Did not retry 1 job whose unique key belongs to another job that has not ended.',
+    )
+    await page.keyboard.press('Escape')
+
+    await link(`${MARKUP} ${taken}`).click()
+    await page.getByText('This job has no data.').waitFor()
+    expect(await page.locator('.facts').textContent()).toMatch(/^Name<img.*Unique keya\.png/)
+    await expectNoOverflow()
+    await expectAccessibleText()
+    await button(`Retry ${taken}`).click()
+    await confirm()
+    expect(await page.getByRole('dialog').getByRole('alert').textContent()).toContain(
+      'another job with its unique key has not ended',
+    )
+    await page.keyboard.press('Escape')
+  })
+
   test('closing the dialog stops a change of all jobs', async () => {
     await addDeadLetters('imports', ['a'])
     await open('/imports?state=failed')

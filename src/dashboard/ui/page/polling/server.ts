@@ -162,9 +162,12 @@ export async function putValue(
 /** The error for a write request that the server refused or whose response never arrived. */
 export class RequestError extends Error {
   readonly isOutcomeUnknown: boolean
+  /** The code of the server's error, if it sent one. */
+  readonly code: string | undefined
 
-  constructor(message: string, isOutcomeUnknown: boolean) {
+  constructor(message: string, isOutcomeUnknown: boolean, code?: string) {
     super(message)
+    this.code = code
     this.isOutcomeUnknown = isOutcomeUnknown
   }
 }
@@ -180,15 +183,19 @@ export async function change(
     throw new RequestError(message, true)
   })
   if (response.ok) return response
-  const { message, outcome } = await problemOf(response)
-  throw new RequestError(message, outcome === undefined ? response.status >= 500 : outcome === 'unknown')
+  const { message, outcome, code } = await problemOf(response)
+  throw new RequestError(
+    message,
+    outcome === undefined ? response.status >= 500 : outcome === 'unknown',
+    code,
+  )
 }
 
 const errorMessage = async (response: Response): Promise<string> => (await problemOf(response)).message
 
 async function problemOf(
   response: Response,
-): Promise<{ readonly message: string; readonly outcome?: string }> {
+): Promise<{ readonly message: string; readonly outcome?: string; readonly code?: string }> {
   // A proxy's error page is not JSON, and then the status is all that is known.
   const problem = await response.json().catch(() => undefined)
   return { message: `the server answered ${response.status}`, ...problem }

@@ -18,13 +18,13 @@ interface BulkChange {
  */
 export async function changeJobs({ queue, request, done, onProgress }: BulkChange): Promise<string> {
   const text = queueText.value.changes
-  const counts = { changed: 0, skipped: 0, refused: 0, unknown: 0 }
+  const counts = { changed: 0, skipped: 0, keyTaken: 0, refused: 0, unknown: 0 }
   let processed = 0
   let firstError: string | undefined
   const report = (ending?: string): string =>
     [
       done(text.jobs(counts.changed)),
-      ...(['skipped', 'refused', 'unknown'] as const).map(
+      ...(['skipped', 'keyTaken', 'refused', 'unknown'] as const).map(
         (kind) => counts[kind] > 0 && text[kind](counts[kind]),
       ),
       firstError,
@@ -47,6 +47,7 @@ export async function changeJobs({ queue, request, done, onProgress }: BulkChang
     })
     for (const { id, changed, error } of results) {
       if (error === undefined) counts[changed ? 'changed' : 'skipped']++
+      else if (error.code === 'not-unique') counts.keyTaken++
       else {
         counts[error.outcome === 'unknown' ? 'unknown' : 'refused']++
         firstError ??= text.firstError(id, error.message)
@@ -57,6 +58,6 @@ export async function changeJobs({ queue, request, done, onProgress }: BulkChang
   } while (cursor !== undefined && onProgress(processed))
 
   const summary = report(cursor === undefined ? undefined : text.stopped)
-  if (firstError !== undefined) throw new Error(summary)
+  if (firstError !== undefined || counts.keyTaken > 0) throw new Error(summary)
   return summary
 }

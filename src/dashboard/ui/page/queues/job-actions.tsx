@@ -3,6 +3,8 @@ import { useLayoutEffect } from 'preact/hooks'
 import type { BulkRequest } from '../../../../server/api/blocks/job-routes.ts'
 import type { JobSummary } from '../../../../server/api/blocks/job-schemas.ts'
 import type { Changed } from '../../../../server/api/schemas.ts'
+import { shortKey } from '../../view/short-key.ts'
+import { RequestError } from '../polling/server.ts'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton, type Confirmation } from '../shell/change-button.tsx'
 import { changeJobs } from './change-jobs.ts'
@@ -61,7 +63,11 @@ export function JobActions({ queue, job, onDiscarded }: JobActionsProps) {
   const what = changes.job(job.id)
   const run = async (action: Action, fields: FormData): Promise<string> => {
     const path = apiPath`/v1/queues/${queue}/jobs/${job.id}/${apiAction(action)}`
-    const { changed } = await send<Changed>('POST', path, { reason: reasonOf(fields) })
+    const { changed } = await send<Changed>('POST', path, { reason: reasonOf(fields) }).catch((error) => {
+      throw error instanceof RequestError && error.code === 'not-unique'
+        ? new Error(changes.notUnique)
+        : error
+    })
     if (!changed) throw new Error(changes.notChanged)
     if (action === 'discard') onDiscarded?.()
     return actions[action].done(what)
@@ -113,15 +119,15 @@ export function SelectionActions({ queue, jobs, onDone }: SelectionActionsProps)
 interface StateActionsProps {
   readonly queue: string
   readonly state: CountedState
-  readonly jobKey: string | undefined
+  readonly filter: Pick<BulkRequest, 'name' | 'key'>
 }
 
 /** Bulk action buttons that apply to all jobs matching the current filter, including jobs beyond the displayed page. */
-export function StateActions({ queue, state, jobKey: key }: StateActionsProps) {
+export function StateActions({ queue, state, filter: { name, key } }: StateActionsProps) {
   const { actions, changes, states } = queueText.value
   const button = (action: Action) => {
     const progress: Progress = { jobs: signal(undefined), isShown: false }
-    const asked = confirmation(action, changes.all(states[state], key))
+    const asked = confirmation(action, changes.all(states[state], name, key && shortKey(key)))
     const fields = (
       <>
         {asked.fields}
@@ -133,7 +139,7 @@ export function StateActions({ queue, state, jobKey: key }: StateActionsProps) {
       return progress.isShown
     }
     const run = (form: FormData): Promise<string> => {
-      const request = { action: apiAction(action), state, key, reason: reasonOf(form) }
+      const request = { action: apiAction(action), state, name, key, reason: reasonOf(form) }
       return changeJobs({ queue, request, done: actions[action].done, onProgress }).finally(() => {
         progress.jobs.value = undefined
       })

@@ -2,6 +2,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../../server/api/blocks/job-schemas.ts'
 import type { QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
 import { href } from '../../view/address.ts'
+import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
 import { apiPath } from '../shell/api.ts'
 import { isReadOnly } from '../shell/console-info.ts'
@@ -13,34 +14,35 @@ import { actionsOf, JobActions, SelectionActions, StateActions } from './job-act
 import { COUNTED_STATES, isCounted, queueText, StateBadge } from './job-state.tsx'
 
 const STATES = [...COUNTED_STATES, 'done', 'cancelled', 'expired'] as const
+/** About as many characters as the column of keys has room for. */
+const KEY_CHARACTERS_MAX = 18
 
 interface JobListProps {
   readonly queue: string
   readonly counts: QueueSummary | undefined
 }
 
-/** Lists a queue's jobs, filtered by the `state` and `key` parameters of the URL. */
+/** Lists a queue's jobs, filtered by the `state`, `name` and `key` parameters of the URL. */
 export function JobList({ queue, counts }: JobListProps) {
   const { list, job, states } = queueText.value
-  const { state, key } = address.value.query
+  const { state, name, key } = address.value.query
   const section = useRef<HTMLElement>(null)
   // Scroll to the list when its filter changes. Users can filter by clicking counts and keys higher up the page, where
   // the list may be out of sight.
   useLayoutEffect(() => {
     const isOutOfSight = section.current!.getBoundingClientRect().top > 0.75 * innerHeight
-    if ((state ?? key) !== undefined && isOutOfSight) section.current!.scrollIntoView()
-  }, [state, key])
+    if ((state ?? name ?? key) !== undefined && isOutOfSight) section.current!.scrollIntoView()
+  }, [state, name, key])
   return (
     <section class="job-list" ref={section}>
       <div class="list-filters">
         <h2>{list.title}</h2>
-        <KeyFilter purgePath={apiPath`/v1/queues/${queue}/purge`} purged="jobs" />
-        <Search
-          label={job.id}
-          verb={list.open}
-          isRequired
-          hrefOf={(id) => href(['queues', queue, 'jobs', id])}
+        <KeyFilter
+          purgePath={apiPath`/v1/queues/${queue}/purge`}
+          purged="jobs"
+          byName={{ label: job.name, clear: list.allNames }}
         />
+        <Search label={job.id} verb={list.open} hrefOf={(id) => href(['queues', queue, 'jobs', id])} />
       </div>
       <LinkTabs
         label={list.byState}
@@ -48,9 +50,9 @@ export function JobList({ queue, counts }: JobListProps) {
           text: each === undefined ? shellText.value.all : states[each],
           href: hrefWith({ state: each }),
           isCurrent: each === state,
-          // Hide the counts when the list is filtered by a job key, because they cover the whole queue.
+          // Hide the counts when the list is filtered by name or key, because they cover the whole queue.
           count:
-            counts !== undefined && key === undefined && isCounted(each) ? (
+            counts !== undefined && (name ?? key) === undefined && isCounted(each) ? (
               <Count of={counts[each]} isLowerBound={counts.is_lower_bound} isBad={each === 'failed'} />
             ) : undefined,
         }))}
@@ -63,11 +65,12 @@ export function JobList({ queue, counts }: JobListProps) {
 
 function JobTable({ queue }: { readonly queue: string }) {
   const { list, job: text } = queueText.value
-  const { state, key } = address.value.query
+  const { state, name, key } = address.value.query
   // The Failed tab lists only dead letters, so that the list matches the count on the tab. Discarded jobs appear only
   // in the list of all jobs.
   const polled = usePage<JobSummary>(apiPath`/v1/queues/${queue}/jobs`, {
     state: state === 'failed' ? 'dead' : state,
+    name,
     key,
   })
   const [selectedIds, setSelectedIds] = useState<readonly string[]>([])
@@ -98,8 +101,17 @@ function JobTable({ queue }: { readonly queue: string }) {
       kind: 'name',
       cell: (job) => (
         <>
-          <a href={href(['queues', queue, 'jobs', job.id])} title={job.id}>
-            {job.id}
+          <a
+            href={href(['queues', queue, 'jobs', job.id])}
+            title={job.name === undefined ? job.id : `${job.name} ${job.id}`}
+          >
+            {job.name === undefined ? (
+              job.id
+            ) : (
+              <>
+                {job.name} <span class="quiet">{job.id}</span>
+              </>
+            )}
           </a>
           <Summary job={job} />
         </>
@@ -111,7 +123,7 @@ function JobTable({ queue }: { readonly queue: string }) {
       cell: ({ key }) =>
         key && (
           <a class="job-key" href={hrefWith({ key })} title={key}>
-            {key}
+            {shortKey(key, KEY_CHARACTERS_MAX)}
           </a>
         ),
     },
@@ -145,7 +157,7 @@ function JobTable({ queue }: { readonly queue: string }) {
             {selected.length > 0 ? (
               <SelectionActions queue={queue} jobs={selected} onDone={() => setSelectedIds([])} />
             ) : (
-              isCounted(state) && <StateActions queue={queue} state={state} jobKey={key} />
+              isCounted(state) && <StateActions queue={queue} state={state} filter={{ name, key }} />
             )}
           </div>
         </div>

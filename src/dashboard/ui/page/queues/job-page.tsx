@@ -1,6 +1,7 @@
 import type { JobDetails } from '../../../../server/api/blocks/job-schemas.ts'
 import type { ErrorDetailsBody } from '../../../../server/api/schemas.ts'
 import { href } from '../../view/address.ts'
+import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
 import { apiPath, useApi } from '../shell/api.ts'
 import { hasTraces } from '../shell/console-info.ts'
@@ -10,6 +11,8 @@ import { CodeBlock, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { Table } from '../shell/table.tsx'
 import { JobActions } from './job-actions.tsx'
 import { queueText, StateBadge } from './job-state.tsx'
+
+const KEY_CHARACTERS_MAX = 120
 
 interface JobPageProps {
   readonly queue: string
@@ -40,15 +43,23 @@ export function JobPage({ queue, id }: JobPageProps) {
 
 function Job({ queue, job }: { readonly queue: string; readonly job: JobDetails }) {
   const text = queueText.value.job
-  const { key, trace, failures } = job
+  const { name, key, unique_key: uniqueKey, trace, failures } = job
   const time = (ms: number | undefined) => ms !== undefined && <Time ms={ms} />
-  const keyLink = key && <a href={href(['queues', queue], { key })}>{key}</a>
+  const nameLink = name && <a href={href(['queues', queue], { name })}>{name}</a>
+  const keyLink = key && (
+    <a href={href(['queues', queue], { key })} title={key}>
+      {shortKey(key, KEY_CHARACTERS_MAX)}
+    </a>
+  )
+  const isDataDeleted = job.ended_at_ms !== undefined && !job.is_dead_letter
   const traceLink = trace && hasTraces.value ? <a href={href(['traces', trace])}>{trace}</a> : trace
   return (
     <>
       <Facts
         of={[
+          [text.name, nameLink],
           [text.key, keyLink],
+          [text.uniqueKey, uniqueKey],
           [text.attempts, job.attempts],
           [text.priority, job.priority],
           [text.added, time(job.added_at_ms)],
@@ -76,7 +87,7 @@ function Job({ queue, job }: { readonly queue: string; readonly job: JobDetails 
             ),
         )}
       </div>
-      {job.data === undefined && job.ended_at_ms !== undefined && <p class="footnote">{text.dataDeleted}</p>}
+      {job.data === undefined && <p class="footnote">{isDataDeleted ? text.dataDeleted : text.noData}</p>}
       {failures.length > 0 && (
         <section class="job-failures">
           <h2>{text.failures}</h2>

@@ -125,7 +125,7 @@ function RunList({ saga }: { readonly saga: string }) {
           purged="runs"
           query={isFailures ? { state: 'undone' } : {}}
         />
-        <Search label={text.findRun} verb={text.open} isRequired hrefOf={(id) => runHref({ saga, id })} />
+        <Search label={text.findRun} verb={text.open} hrefOf={(id) => runHref({ saga, id })} />
       </div>
       <LinkTabs
         label={text.byState}

@@ -62,6 +62,15 @@ function targetOf(schedule: Schedule) {
   return (
     <>
       {text.value.jobIn} <a href={href(['queues', schedule.queue])}>{schedule.queue}</a>
+      {schedule.name !== undefined && (
+        <a
+          class="job-name"
+          href={href(['queues', schedule.queue], { name: schedule.name })}
+          title={schedule.name}
+        >
+          {schedule.name}
+        </a>
+      )}
     </>
   )
 }

@@ -1,5 +1,6 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Query } from '../../view/address.ts'
+import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
 import { send } from './api.ts'
 import { ChangeButton } from './change-button.tsx'
@@ -8,30 +9,42 @@ import { address, hrefWith, navigate } from './location.ts'
 interface SearchProps {
   readonly label: string
   readonly verb: string
-  readonly applied?: string | undefined
-  readonly isRequired?: boolean
   readonly hrefOf: (typed: string) => string
 }
 
-export function Search({ label, verb, applied = '', isRequired, hrefOf }: SearchProps) {
+/** A form that opens the page of the object whose id the user types. */
+export const Search = ({ label, verb, hrefOf }: SearchProps) => (
+  <form onSubmit={(event) => submit(event, ({ id }) => hrefOf(id!))}>
+    <input data-parameter="id" aria-label={label} placeholder={label} required />
+    <button type="submit">{verb}</button>
+  </form>
+)
+
+/** Navigates to the address that `hrefOf` builds from the fields of a form. An empty field is undefined. */
+function submit(
+  event: Event & { readonly currentTarget: HTMLFormElement },
+  hrefOf: (typed: Query) => string,
+): void {
+  event.preventDefault()
+  const inputs = [...event.currentTarget.querySelectorAll('input')]
+  navigate(
+    hrefOf(Object.fromEntries(inputs.map((input) => [input.dataset.parameter, input.value || undefined]))),
+  )
+}
+
+/** An input that shows a parameter of the URL until the user edits it. */
+function FilterInput({ parameter, label }: { readonly parameter: string; readonly label: string }) {
+  const applied = address.value.query[parameter] ?? ''
   const [typed, setTyped] = useState(applied)
   useLayoutEffect(() => setTyped(applied), [applied])
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        navigate(hrefOf(typed))
-      }}
-    >
-      <input
-        aria-label={label}
-        placeholder={label}
-        required={isRequired}
-        value={typed}
-        onInput={(event) => setTyped(event.currentTarget.value)}
-      />
-      <button type="submit">{verb}</button>
-    </form>
+    <input
+      data-parameter={parameter}
+      aria-label={label}
+      placeholder={label}
+      value={typed}
+      onInput={(event) => setTyped(event.currentTarget.value)}
+    />
   )
 }
 
@@ -41,6 +54,8 @@ interface KeyFilterProps {
   readonly purged: 'runs' | 'jobs'
   /** Further parameters to set with the key. */
   readonly query?: Query
+  /** The texts of a second filter, by the URL's `name`. */
+  readonly byName?: { readonly label: string; readonly clear: string }
 }
 
 interface Purged {
@@ -50,9 +65,9 @@ interface Purged {
 }
 
 /** Filters a list by the URL's `key`, and offers to purge that key. */
-export function KeyFilter({ purgePath, purged, query }: KeyFilterProps) {
+export function KeyFilter({ purgePath, purged, query, byName }: KeyFilterProps) {
   const { keys, purge } = shellText.value
-  const { key } = address.value.query
+  const { key, name } = address.value.query
   const run = async (): Promise<string> => {
     const { runs, jobs, kept } = await send<Purged>('POST', purgePath, { key })
     // An error stays on the screen, and an incomplete purge must not be overlooked.
@@ -61,6 +76,7 @@ export function KeyFilter({ purgePath, purged, query }: KeyFilterProps) {
   }
   return (
     <>
+      {byName && name !== undefined && <a href={hrefWith({ name: undefined })}>{byName.clear}</a>}
       {key !== undefined && (
         <>
           <a href={hrefWith({ key: undefined })}>{keys.clear}</a>
@@ -68,7 +84,7 @@ export function KeyFilter({ purgePath, purged, query }: KeyFilterProps) {
             run={run}
             confirm={{
               verb: purge.verb,
-              title: purge.title(key),
+              title: purge.title(shortKey(key)),
               detail: purge[purged],
               isDestructive: true,
             }}
@@ -77,12 +93,11 @@ export function KeyFilter({ purgePath, purged, query }: KeyFilterProps) {
           </ChangeButton>
         </>
       )}
-      <Search
-        label={keys.label}
-        verb={keys.filter}
-        applied={key}
-        hrefOf={(typed) => hrefWith({ ...query, key: typed || undefined })}
-      />
+      <form onSubmit={(event) => submit(event, (typed) => hrefWith({ ...query, ...typed }))}>
+        {byName && <FilterInput parameter="name" label={byName.label} />}
+        <FilterInput parameter="key" label={keys.label} />
+        <button type="submit">{keys.filter}</button>
+      </form>
     </>
   )
 }

@@ -52,6 +52,7 @@ export const queueMessages = sectionMessages(
       title: 'Jobs',
       byState: 'Jobs by state',
       open: 'Open',
+      allNames: 'Show all names',
       none: 'No job matches this filter.',
       select: (id: string) => `Select ${id}`,
       selection: 'Selection',
@@ -63,7 +64,9 @@ export const queueMessages = sectionMessages(
     job: {
       id: 'Job id',
       state: 'State',
+      name: 'Name',
       key: 'Key',
+      uniqueKey: 'Unique key',
       priority: 'Priority',
       attempts: 'Attempts',
       added: 'Added',
@@ -80,6 +83,7 @@ export const queueMessages = sectionMessages(
       failures: 'Failed attempts',
       attempt: 'Attempt',
       someFailures: 'Only the first failed attempt and the latest nine are stored.',
+      noData: 'This job has no data.',
       dataDeleted: 'The data of a job is deleted when the job ends, unless it is a dead letter.',
       notRetriable: 'This job was discarded or skipped, so it cannot be retried.',
     },
@@ -117,12 +121,16 @@ export const queueMessages = sectionMessages(
     changes: {
       job: (id: string) => `the job ${id}`,
       jobs,
-      all: (state: string, key: string | undefined) =>
-        `all ${state.toLowerCase()} jobs${key === undefined ? '' : ` with the key ${key}`}`,
+      all: (state: string, name: string | undefined, key: string | undefined) =>
+        `all ${state.toLowerCase()} jobs${name === undefined ? '' : ` named ${name}`}${key === undefined ? '' : ` with the key ${key}`}`,
       allPages: 'This applies to all pages, and to jobs that reach this state while it runs.',
       reason: 'Reason (optional)',
       confirmCancel: 'Confirm cancellation',
       notChanged: 'Nothing was changed, because the job is no longer in that state.',
+      notUnique:
+        'This job was not retried, because another job with its unique key has not ended. Retry it after that job has ended, or discard it.',
+      keyTaken: (n: number) =>
+        `Did not retry ${jobs(n)} whose unique key belongs to another job that has not ended.`,
       progress: (n: number) => `Processed ${jobs(n)} so far. Close this dialog to stop.`,
       skipped: (n: number) => `Skipped ${jobs(n)} whose state had changed.`,
       refused: (n: number) => `Could not change ${jobs(n)}.`,
@@ -179,6 +187,7 @@ export const queueMessages = sectionMessages(
       title: '작업',
       byState: '상태별 작업',
       open: '열기',
+      allNames: '모든 이름 보기',
       none: '이 필터에 맞는 작업이 없습니다.',
       select: (id) => `${id} 선택`,
       selection: '선택',
@@ -190,7 +199,9 @@ export const queueMessages = sectionMessages(
     job: {
       id: '작업 ID',
       state: '상태',
+      name: '이름',
       key: '키',
+      uniqueKey: '고유 키',
       priority: '우선순위',
       attempts: '시도 횟수',
       added: '추가',
@@ -207,6 +218,7 @@ export const queueMessages = sectionMessages(
       failures: '실패한 시도',
       attempt: '시도',
       someFailures: '실패한 시도는 첫 번째와 최근 9개만 저장됩니다.',
+      noData: '이 작업에는 데이터가 없습니다.',
       dataDeleted: '데드 레터가 아닌 작업의 데이터는 작업이 끝날 때 삭제됩니다.',
       notRetriable: '폐기되었거나 건너뛴 작업이므로 재시도할 수 없습니다.',
     },
@@ -246,11 +258,16 @@ export const queueMessages = sectionMessages(
     changes: {
       job: (id) => `${id} 작업을`,
       jobs: (n) => `작업 ${count(n)}개를`,
-      all: (state, key) => `${key === undefined ? '' : `${key} 키의 `}모든 ${state} 작업을`,
+      all: (state, name, key) =>
+        `${key === undefined ? '' : `${key} 키의 `}${name === undefined ? '' : `이름이 ${name}인 `}모든 ${state} 작업을`,
       allPages: '모든 페이지의 작업과, 처리하는 동안 이 상태가 되는 작업에도 적용됩니다.',
       reason: '사유 (선택)',
       confirmCancel: '작업 취소',
       notChanged: '작업의 상태가 이미 바뀌어 아무것도 변경하지 않았습니다.',
+      notUnique:
+        '고유 키가 같은 다른 작업이 아직 끝나지 않아 재시도하지 않았습니다. 그 작업이 끝난 뒤에 재시도하거나, 이 작업을 폐기하세요.',
+      keyTaken: (n) =>
+        `고유 키가 같은 다른 작업이 아직 끝나지 않아 작업 ${count(n)}개는 재시도하지 않았습니다.`,
       progress: (n) => `지금까지 작업 ${count(n)}개를 처리했습니다. 중단하려면 이 창을 닫으세요.`,
       skipped: (n) => `상태가 이미 바뀐 작업 ${count(n)}개는 건너뛰었습니다.`,
       refused: (n) => `작업 ${count(n)}개는 변경하지 못했습니다.`,
