@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import type pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { encodeJob, jobKey, NEVER, rowKey } from '../../src/blocks/queue/job-rows.ts'
+import { encodeJob, jobKey, NEVER, partRange, rowKey } from '../../src/blocks/queue/job-rows.ts'
 import { rowKey as sagaKey } from '../../src/blocks/saga/storage/saga-rows.ts'
 import { migrationSql } from '../../src/engines/postgres/migrate.ts'
 import { type Dure, open, type Queue } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { concatBytes, utf8 } from '../../src/foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../src/foundation/bytes.ts'
 import { newPGlite } from '../application/pglite.ts'
 import { openRelease } from '../promises/release/release.ts'
 import { ask } from './ask.ts'
@@ -45,7 +45,10 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     ask(url, `select * from dure.jobs where queue = '${queue}' order by id collate "C"`)
 
   /** Waits until the library reports these states, and expects the view to show what the library does. */
-  async function expectJobs(queue: Queue<unknown>, states: Readonly<Record<string, string>>): Promise<void> {
+  async function expectJobs(
+    queue: Queue<unknown, unknown>,
+    states: Readonly<Record<string, string>>,
+  ): Promise<void> {
     const read = () => Promise.all(Object.keys(states).map(async (id) => (await queue.get(id).state())!))
     await expect
       .poll(async () => (await read()).map((job) => job?.state), PATIENT)
@@ -75,7 +78,8 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
   }
 
   describe.each([undefined, AWKWARD])('jobs with the key %j', (key) => {
-    const queueOf = (name: string) => dure.queue(`${name}:${key === undefined ? 'plain' : 'Keyed'}`)
+    const queueOf = (name: string) =>
+      dure.queue<unknown, unknown>(`${name}:${key === undefined ? 'plain' : 'Keyed'}`)
 
     test('waiting, delayed, expired and cancelled jobs', async () => {
       const queue = queueOf('idle')
@@ -138,6 +142,9 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       const [first, second] = [await queue.add(1, { key }), await queue.add(2, { key })]
       const limiter = dure.limiter(key === undefined ? 'plain' : 'keyed', { count: 1, perMs: HOUR_MS })
       await using _worker = await queue.work(() => {}, { limiter })
+      const claims = () =>
+        Array.fromAsync(dure.store.range(partRange(queue.name, 'run')), ({ value }) => text(value))
+      await expect.poll(claims, PATIENT).toEqual([expect.stringContaining('isRecovering')])
       await expectJobs(queue, { [first.id]: 'done', [second.id]: 'waiting' })
     })
 
@@ -153,7 +160,7 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
   test.for([...['a', '주'.repeat(128), '😀'.repeat(64), `a${'😀'.repeat(63)}`].entries()])(
     'a dead letter whose idempotency key names a later job has the id under which it is listed: %j',
     async ([at, id]) => {
-      const queue = dure.queue(`displaced-${at}`)
+      const queue = dure.queue<unknown, unknown>(`displaced-${at}`)
       await queue.add('old', { idempotencyKey: id })
       const worker = await queue.work(fail, { attempts: 1 })
       await expectJobs(queue, { [id]: 'failed' })
@@ -344,7 +351,7 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     await (await openOn(url)).cursor()
     await old.queue('mails').add('after')
     expect(await jobsOf('mails', url)).toMatchObject([{ data: 'before' }, { data: 'after' }])
-    await using _worker = await old.queue('mails').work(({ data }) => data)
+    await using _worker = await old.queue<string, string>('mails').work(({ data }) => data)
     await expect
       .poll(() => jobsOf('mails', url), PATIENT)
       .toMatchObject([{ result: 'before' }, { result: 'after' }])
