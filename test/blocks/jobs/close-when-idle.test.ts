@@ -124,6 +124,22 @@ test('close with whenIdle stops claiming before its timeout, finishes its handle
     expect(logger.entries).toMatchObject([{ event: 'close-not-idle', where: 'queue tasks' }])
   }))
 
+test('close with whenIdle finishes a saga that waits for its child', () =>
+  inVirtualTime(async ({ start }) => {
+    const define = (dure: Dure) => {
+      const child = dure.saga('child', (steps) => steps.step('book', () => 7))
+      return { child, parent: dure.saga('parent', (steps) => steps.call('child', child, null)) }
+    }
+    for (const id of ['a', 'b', 'c']) {
+      const { dure } = start()
+      const { child, parent } = define(dure)
+      await parent.start(null, { id })
+      await Promise.all([parent.work(), child.work()])
+      await dure.close({ whenIdle: true })
+      expect(await define(start().dure).parent.get(id).state()).toMatchObject({ state: 'done' })
+    }
+  }))
+
 test('close with whenIdle brings a projection up to date', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()

@@ -75,11 +75,7 @@ export class EndedSagas {
     signal.addEventListener('abort', () => this.wake(), { once: true })
     return this.#task.loop(signal, async () => {
       this.#waiting = new AbortController()
-      const dueInMs = Math.min(
-        await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job)),
-        await this.#scan(stuckQueueOf(this.#saga), ({ id }) => replayAgain(this.#context, this.#saga, id)),
-        await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkRemoved(job)),
-      )
+      const dueInMs = await this.processDue()
       this.#task.succeeded()
       // Jitter keeps the processes from scanning at the same time.
       await pause(
@@ -88,6 +84,15 @@ export class EndedSagas {
         this.#waiting.signal,
       )
     })
+  }
+
+  /** Processes all that is due, and returns the milliseconds until more is. Concurrent calls are harmless. */
+  async processDue(): Promise<number> {
+    return Math.min(
+      await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job)),
+      await this.#scan(stuckQueueOf(this.#saga), ({ id }) => replayAgain(this.#context, this.#saga, id)),
+      await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkRemoved(job)),
+    )
   }
 
   /** Starts the next scan for ended sagas now, without waiting for the interval. */

@@ -80,6 +80,11 @@ export class SagaRunner {
     void keepIndexComplete(context, definition, closed)
   }
 
+  /** Reports ended children to their parents, resumes the stuck sagas that are due, and removes expired ones. */
+  async processDue(): Promise<void> {
+    await this.#ended.processDue()
+  }
+
   /** Begins no further step. Each saga is suspended, for other workers to resume, once its running steps have ended. */
   stop(): void {
     this.#isStopped = true

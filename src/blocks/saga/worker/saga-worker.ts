@@ -73,9 +73,10 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     this.#writing.close()
   }
 
-  /** Messages and the outcomes of jobs are delivered first, because they make their sagas due. */
+  /** Messages and the outcomes of children and jobs are delivered first, because they make their sagas due. */
   async ifIdle(): Promise<string | undefined> {
     if (this.#claims.size > 0) return undefined
+    await this.#runner.processDue()
     await deliverIncoming(this.#context, this.#definition.name, {})
     return (await this.#collector.collectNow()) && this.#claims.size === 0 ? this.loop.ifIdle() : undefined
   }
