@@ -22,6 +22,7 @@ export const SUMMARY_PARTS = [
   'queue',
   'workers',
   'postgres-jobs',
+  'postgres-backlog',
   'postgres-locks-sagas',
   'postgres-clients',
   'blob-memory',

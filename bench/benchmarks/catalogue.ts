@@ -19,6 +19,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['spans', async () => (await import('./spans.ts')).spans],
   ['traces', async () => (await import('./traces.ts')).traces],
   ['postgres', async () => (await import('./postgres.ts')).postgres],
+  ['postgres-backlog', async () => (await import('./postgres-backlog.ts')).postgresBacklog],
   ['postgres-clients', async () => (await import('./postgres-clients.ts')).postgresClients],
   ['postgres-soak', async () => (await import('./postgres-soak.ts')).postgresSoak],
   ['events', async () => (await import('./events.ts')).events],

@@ -1,5 +1,6 @@
 import { type MeasuredCase, measureSubjects } from '../benchmarks/measure-subjects.ts'
 import { measureJobLibraries, measureLocksAndSagas } from '../benchmarks/postgres.ts'
+import { BACKLOG_LOADS, measureBacklog } from '../benchmarks/postgres-backlog.ts'
 import { CLIENT_LOADS, clientLoadName, measureClients } from '../benchmarks/postgres-clients.ts'
 import type { Figure } from '../benchmarks/postgres-jobs.ts'
 import { startQueues } from '../benchmarks/queue.ts'
@@ -73,6 +74,16 @@ export const JOB_PARTS = {
         'ms',
       ),
     ],
+  }),
+  'postgres-backlog': definePart<readonly Figure[]>({
+    measure: measureBacklog,
+    rows: [
+      { load: BACKLOG_LOADS.count, peer: 'plain SQL', unit: 'ms' as const, target: { ratio: 3 } },
+      { load: BACKLOG_LOADS.clear, peer: 'pg-boss', unit: 'ms' as const, target: { ratio: 3 } },
+      { load: BACKLOG_LOADS.idle, peer: 'pg-boss', unit: '' as const, target: { figure: 5.6 } },
+    ].flatMap(({ load, peer, unit, target }) =>
+      onPostgres(load, load, [peer], unit).map((row) => ({ ...row, target })),
+    ),
   }),
   'postgres-locks-sagas': definePart<readonly Figure[]>({
     measure: (settings) => measureLocksAndSagas(POSTGRES_CASES, shortened(settings)),

@@ -133,7 +133,7 @@ export function queueSuite(clients: () => readonly [Dure, Dure]): void {
       for await (const { key } of dure.store.range(prefixRange(utf8('+queue\0forget\0'))))
         keys.push(text(key))
       return keys
-    }).toEqual([])
+    }).toEqual([expect.stringContaining('\0consumer\0')])
     await expect(job!.result()).rejects.toMatchObject({ code: 'invalid' })
   })
 

@@ -12,6 +12,7 @@ interface PgBoss {
   fetch(name: string): Promise<readonly { readonly id: string }[]>
   complete(name: string, id: string, data?: null, options?: object): Promise<unknown>
   work(name: string, options: object, handler: (jobs: readonly unknown[]) => Promise<void>): Promise<unknown>
+  deleteQueuedJobs(name: string): Promise<number>
   offWork(name: string, options: object): Promise<void>
   stop(options: object): Promise<void>
 }

@@ -201,7 +201,9 @@ export class ClientStore implements KeyValueStore {
   }
 
   async count(ranges: readonly CountedRange[], options?: ReadOptions): Promise<CountResult> {
-    return (await countOnNode(this.#first, ranges, options)) ?? countByScan(this, ranges, options)
+    return (
+      (await countOnNode(this.#runtime, this.#first, ranges, options)) ?? countByScan(this, ranges, options)
+    )
   }
 
   /**

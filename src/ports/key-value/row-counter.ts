@@ -62,6 +62,14 @@ function headerOf(value: Uint8Array): string {
   return end === -1 ? '' : latin1(value, end)
 }
 
+/** Like `compareBytes` of `key.subarray(at, end)`, which would cost more than the comparison. */
+function compareSlice(key: Uint8Array, at: number, end: number, other: Uint8Array): number {
+  const length = Math.max(0, Math.min(end, key.length) - at)
+  for (let i = 0; i < length && i < other.length; i++)
+    if (key[at + i] !== other[i]) return key[at + i]! - other[i]!
+  return length - other.length
+}
+
 function numberAt(header: string, start: number): number {
   let number = 0
   for (let at = start; at < start + HEADER_DIGITS_MAX; at++) {
@@ -98,8 +106,8 @@ class Tally {
 
   matches(key: Uint8Array, readHeader: () => string): boolean {
     for (const { at, end, from, to } of this.#key) {
-      const slice = key.subarray(at, end)
-      if (compareBytes(slice, from) < 0 || (to !== undefined && compareBytes(slice, to) >= 0)) return false
+      if (compareSlice(key, at, end, from) < 0) return false
+      if (to !== undefined && compareSlice(key, at, end, to) >= 0) return false
     }
     for (const { after, from, to } of this.#header) {
       const at = readHeader().indexOf(after)
@@ -112,7 +120,8 @@ class Tally {
 
   add({ key, value, version }: StoredRow): void {
     const { minimumOf, listedBytes } = this.filter
-    this.merge(1, minimumOf && key.subarray(minimumOf.at, minimumOf.at + minimumOf.length))
+    this.count++
+    if (minimumOf !== undefined) this.#lowerMinimum(key, minimumOf.at, minimumOf.at + minimumOf.length)
     if (listedBytes !== undefined)
       this.rows.push({
         key: new Uint8Array(key),
@@ -123,7 +132,11 @@ class Tally {
 
   merge(count: number, minimum: Uint8Array | undefined): void {
     this.count += count
-    if (minimum !== undefined && (this.minimum === undefined || compareBytes(minimum, this.minimum) < 0))
-      this.minimum = new Uint8Array(minimum)
+    if (minimum !== undefined) this.#lowerMinimum(minimum, 0, minimum.length)
+  }
+
+  #lowerMinimum(bytes: Uint8Array, at: number, end: number): void {
+    if (this.minimum === undefined || compareSlice(bytes, at, end, this.minimum) < 0)
+      this.minimum = new Uint8Array(bytes.subarray(at, end))
   }
 }

@@ -23,7 +23,7 @@ export function describeWrite(write: Write): Described | undefined {
   const rows = write.map(({ kind, key, value }) => ({ kind, value, parts: text(key).split('\0') }))
   const phrases = rows.flatMap(({ kind, parts, value }) => phraseOf(kind, parts, value) ?? [])
   const [first] = rows
-  if (first === undefined || rows.every(({ parts }) => parts[0] === '+session')) return undefined
+  if (first === undefined || rows.every(({ parts }) => isOfSession(parts))) return undefined
   const [space = '', name = '', row] = first.parts
   if (rows.length === 1 && space === '+queue' && row === 'run' && first.value !== undefined)
     return same(`updates its claim in ${blockName(name)}`)
@@ -35,6 +35,10 @@ export function describeWrite(write: Write): Described | undefined {
   const joined = (field: keyof Described): string => [...new Set(all.map((each) => each[field]))].join(', ')
   return { text: joined('text'), shape: joined('shape') }
 }
+
+/** These rows vanish with their process, so a crash around their write is like one before it. */
+const isOfSession = ([space, , row]: readonly string[]): boolean =>
+  space === '+session' || (space === '+queue' && row === 'consumer')
 
 const SQL_WRITE = /(?:^|[;()])\s*(insert|update|delete|merge)((?:\s+into|\s+from)?\s+[\w".]+)/gi
 

@@ -103,7 +103,7 @@ test('a runtime without a statistics timer records nothing', () =>
     expect(await versionsOf(store)).toEqual([])
   }))
 
-test('a key with a long backlog is counted in part, and hides no other key', () =>
+test('a key with a long backlog is counted in full, and hides no other key', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     for (const [key, length] of Object.entries({ a: 2, b: 1_100, c: 30 }))
@@ -111,7 +111,7 @@ test('a key with a long backlog is counted in part, and hides no other key', () 
     expect((await activityOf(dure)).backlogs).toEqual({
       isPartial: false,
       keys: [
-        { key: 'b', jobs: 1_000, isPartial: true },
+        { key: 'b', jobs: 1_100, isPartial: false },
         { key: 'c', jobs: 30, isPartial: false },
         { key: 'a', jobs: 2, isPartial: false },
       ],

@@ -1,14 +1,12 @@
 import { text } from '../../../foundation/bytes.ts'
+import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { decodeJobOrError, partRange, positionOf } from '../job-rows.ts'
 import { groupKey, Section } from '../keys/group-rows.ts'
 
 const ROWS_MAX = 5_000
-/**
- * Maximum number of jobs counted per job key. The rest are skipped, so that one key's backlog does not use up the whole
- * scan.
- */
+/** The scan skips a key after this many jobs, and the store counts them, so that one backlog does not use up the scan. */
 const JOBS_PER_KEY_MAX = 1_000
 /** An upper bound of the size of a job's metadata. */
 const METADATA_BYTES_MAX = 65_536
@@ -17,7 +15,7 @@ export interface KeyBacklog {
   readonly key: string
   /** The number of waiting and delayed jobs with this key. */
   readonly jobs: number
-  /** True if `jobs` is a lower bound. */
+  /** Always false, because `jobs` is exact. */
   readonly isPartial: boolean
 }
 
@@ -31,7 +29,6 @@ export interface KeyBacklogs {
 interface Counted {
   readonly hash: string
   jobs: number
-  isPartial: boolean
 }
 
 /** Finds the `count` job keys with the most waiting and delayed jobs. It scans at most 5,000 rows in total. */
@@ -50,12 +47,16 @@ export async function readKeyBacklogs(
     from = undefined
     for await (const { key } of store.range(range, scan)) {
       const hash = text(key).split('\0')[3]!
-      if (counted.at(-1)?.hash !== hash) counted.push({ hash, jobs: 0, isPartial: false })
+      if (counted.at(-1)?.hash !== hash) counted.push({ hash, jobs: 0 })
       const current = counted.at(-1)!
       if (positionOf(key) !== undefined) current.jobs++
       if (++rows < ROWS_MAX && current.jobs < JOBS_PER_KEY_MAX) continue
-      current.isPartial = true
       from = prefixRange(groupKey(queue, hash)).to
+      current.jobs = await countRange(
+        store,
+        { from: groupKey(queue, hash, Section.retriesWithSlot), to: from },
+        options,
+      )
       break
     }
   }
@@ -64,9 +65,9 @@ export async function readKeyBacklogs(
     .sort((left, right) => right.jobs - left.jobs)
     .slice(0, count)
   const named = await Promise.all(
-    largest.map(async ({ hash, ...counts }) => {
+    largest.map(async ({ hash, jobs }) => {
       const key = await keyOfHash(store, queue, hash, options)
-      return key === undefined ? [] : [{ key, ...counts }]
+      return key === undefined ? [] : [{ key, jobs, isPartial: false }]
     }),
   )
   return { keys: named.flat(), isPartial: rows === ROWS_MAX }

@@ -4,6 +4,7 @@ import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
+import { readPages } from '../../core/rows/read-pages.ts'
 import { debounceKey } from '../debounce.ts'
 import { findJob } from '../find-job.ts'
 import { countJobs } from '../job-counts.ts'
@@ -12,15 +13,24 @@ import { Section } from '../keys/group-rows.ts'
 import { cancellationOf, type Ending } from './end-job.ts'
 import { pagesOfKeys } from './list-jobs.ts'
 
-/** Jobs are read in batches of this size, to bound the memory for their data. */
+/** Jobs are read again in batches of this size, to bound the memory for their data. */
 const JOBS_PER_READ = 60
+/** One page is cancelled in concurrent commits, which a store can flush together. */
+const PAGE = { limit: 1_000, valueBytesMax: 1_024 } as const
 
 /** Cancels the waiting and delayed jobs in one pass, and returns their number. */
 export async function clearQueue(target: QueueRef, options?: CallOptions): Promise<number> {
   let count = 0
   for (const kind of ['job', 'group', 'run'] as const) {
-    for await (const page of pagesOfKeys(target.context, partRange(target.queue, kind), options)) {
-      const keys = page.filter((key) => positionOf(key) !== undefined)
+    for await (const page of readPages(target.context.store, partRange(target.queue, kind), {
+      ...options,
+      ...PAGE,
+    })) {
+      const jobs = page.filter(({ key }) => positionOf(key) !== undefined)
+      const isWhole = ({ value }: StoredRow): boolean => value.length < PAGE.valueBytesMax
+      const { cancelled, refused } = await cancelRows(target, jobs.filter(isWhole), options)
+      const keys = [...refused, ...jobs.filter((row) => !isWhole(row)).map(({ key }) => key)]
+      count += cancelled
       for (let at = 0; at < keys.length; at += JOBS_PER_READ)
         count += await cancelAll(target, keys.slice(at, at + JOBS_PER_READ), options)
     }
@@ -55,35 +65,52 @@ async function cancelDebounced(target: QueueRef, key: Uint8Array, options?: Call
 const isMalformed = (row: StoredRow): boolean =>
   decodeJobOrError(kindOf(row.key) === 'run' ? withoutLabel(row).row : row) instanceof Error
 
+/** Reads and cancels the jobs in these rows, again after each conflict. */
 async function cancelAll(
   target: QueueRef,
   all: readonly Uint8Array[],
   options?: CallOptions,
 ): Promise<number> {
-  const { store } = target.context
   let count = 0
   for (let keys = all; keys.length > 0; ) {
-    const stored = await getMany(store, keys, options)
-    const found = await Promise.all(
-      stored.map(async ({ value, version }, at): Promise<Ending[]> => {
-        const live = value && { key: keys[at]!, value, version }
-        if (live === undefined || isMalformed(live)) return []
-        const ending = await cancellationOf(target, { live }, 'the queue was cleared', options)
-        return ending.isRunning ? [] : [ending]
-      }),
+    const stored = await getMany(target.context.store, keys, options)
+    const rows = stored.flatMap(({ value, version }, at) =>
+      value ? [{ key: keys[at]!, value, version }] : [],
     )
-    const refused: Uint8Array[] = []
-    for (let endings = found.flat(); endings.length > 0; ) {
-      const batch = firstBatchOf(endings)
-      const comparisons = batch.flatMap((ending) => ending.comparisons)
-      const operations = withoutRepeats(batch.flatMap((ending) => ending.operations))
-      if ((await store.commit({ comparisons, operations }, options)).committed) count += batch.length
-      else refused.push(...batch.map((ending) => ending.comparisons[0]!.key))
-      endings = endings.slice(batch.length)
-    }
+    const { cancelled, refused } = await cancelRows(target, rows, options)
+    count += cancelled
     keys = refused
   }
   return count
+}
+
+/** Tries once to cancel each job that is not running. `refused` has the keys of the rows whose commit had a conflict. */
+async function cancelRows(
+  target: QueueRef,
+  rows: readonly StoredRow[],
+  options?: CallOptions,
+): Promise<{ readonly cancelled: number; readonly refused: readonly Uint8Array[] }> {
+  const endings: Ending[] = []
+  // A debounced or claimed job needs reads of its own, which may be large.
+  for (let at = 0; at < rows.length; at += JOBS_PER_READ) {
+    const some = rows.slice(at, at + JOBS_PER_READ).filter((row) => !isMalformed(row))
+    const found = some.map((live) => cancellationOf(target, { live }, 'the queue was cleared', options))
+    endings.push(...(await Promise.all(found)).filter(({ isRunning }) => !isRunning))
+  }
+  const batches: (readonly Ending[])[] = []
+  for (let at = 0; at < endings.length; at += batches.at(-1)!.length)
+    batches.push(firstBatchOf(endings.slice(at, at + limits.commitOperationsMax)))
+  const refused: Uint8Array[] = []
+  const commits = batches.map(async (batch) => {
+    const comparisons = batch.flatMap((ending) => ending.comparisons)
+    const operations = withoutRepeats(batch.flatMap((ending) => ending.operations))
+    if (!(await target.context.store.commit({ comparisons, operations }, options)).committed)
+      refused.push(...batch.map((ending) => ending.comparisons[0]!.key))
+  })
+  // After an error, the caller must not find commits still in flight.
+  await Promise.allSettled(commits)
+  await Promise.all(commits)
+  return { cancelled: endings.length - refused.length, refused }
 }
 
 /**

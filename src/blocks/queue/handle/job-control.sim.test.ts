@@ -16,11 +16,13 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return found
 }
 
-const kindsIn = async (store: KeyValueStore): Promise<string[]> => [
-  ...new Set(
-    (await all(store.range(prefixRange(utf8('+queue\0'))))).map(({ key }) => text(key).split('\0')[2]!),
-  ),
-]
+/** The kinds of rows in the store, except those that only register a worker. */
+const kindsIn = async (store: KeyValueStore): Promise<string[]> =>
+  [
+    ...new Set(
+      (await all(store.range(prefixRange(utf8('+queue\0'))))).map(({ key }) => text(key).split('\0')[2]!),
+    ),
+  ].filter((kind) => kind !== 'consumer')
 
 test('a timeout aborts the signal, frees the slot after graceMs, and fences off the handler', () =>
   inVirtualTime(async ({ start, sleep }) => {

@@ -23,7 +23,6 @@ export interface Finding {
   readonly name: string
   readonly href: string
   readonly count: number
-  readonly isLowerBound: boolean
   /** How long the oldest item has waited. Undefined for a failure. */
   readonly waitMs?: number
 }
@@ -49,8 +48,8 @@ export function findingsOf({ queues, sagas, topics, schedules }: Blocks, nowMs: 
   ]
 }
 
-function ofQueue({ name, failed, waiting, paused, oldest_wait_ms, is_lower_bound }: QueueSummary): Finding[] {
-  const common = { section: 'queues', name, isLowerBound: is_lower_bound } as const
+function ofQueue({ name, failed, waiting, paused, oldest_wait_ms }: QueueSummary): Finding[] {
+  const common = { section: 'queues', name } as const
   const inState = (state: string): string => href(['queues', name], { state })
   return [
     { ...common, what: 'deadLetters', count: failed, href: inState('failed') },
@@ -65,30 +64,29 @@ function ofQueue({ name, failed, waiting, paused, oldest_wait_ms, is_lower_bound
 }
 
 function ofSaga(saga: SagaCounts): Finding[] {
-  const { name, stuck, failed, has_more_failed, due, oldest_wait_ms, is_lower_bound } = saga
+  const { name, stuck, failed, due, oldest_wait_ms } = saga
   const inState = (state: string): string => href(['sagas', name], { state })
-  const common = { section: 'sagas', name, isLowerBound: is_lower_bound } as const
+  const common = { section: 'sagas', name } as const
   return [
     { ...common, what: 'stuckRuns', count: stuck, href: inState('stuck') },
-    { ...common, what: 'failedRuns', count: failed, isLowerBound: has_more_failed, href: inState('failed') },
+    { ...common, what: 'failedRuns', count: failed, href: inState('failed') },
     { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },
   ]
 }
 
 const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
-  topic.groups.flatMap(({ name, members, lag, oldest_at_ms = nowMs, dead_letters, is_lower_bound }) => {
+  topic.groups.flatMap(({ name, members, lag, oldest_at_ms = nowMs, dead_letters }) => {
     const common = {
       section: 'topics',
       name: `${topic.name} / ${name}`,
       href: href(['topics', topic.name, 'groups', name]),
     } as const
     return [
-      { ...common, what: 'deadLetters', count: dead_letters, isLowerBound: is_lower_bound },
+      { ...common, what: 'deadLetters', count: dead_letters },
       {
         ...common,
         what: members === 0 ? 'noMembers' : 'lag',
         count: topic.is_external ? 0 : lag,
-        isLowerBound: false,
         waitMs: nowMs - oldest_at_ms,
       },
     ]
@@ -100,5 +98,4 @@ const ofSchedule = ({ name, runs: [last] }: DeclaredSchedule): Finding => ({
   name,
   href: href(['schedules']),
   count: last?.error === undefined ? 0 : 1,
-  isLowerBound: false,
 })

@@ -27,16 +27,13 @@ export function totalsOf({ queues, sagas, topics }: Omit<Blocks, 'schedules'>): 
     ),
     jobs_waiting: sum(queues, ({ waiting }) => waiting),
     jobs_running: sum(queues, ({ running }) => running),
-    events_behind: { ...storedLag, isLowerBound: storedLag.isLowerBound || hasUnknownLag(topics) },
+    events_behind: { ...storedLag, isLowerBound: hasUnknownLag(topics) },
     sagas_open: sum(sagas, ({ due, running, waiting, stuck }) => due + running + waiting + stuck),
     sagas_stuck: sum(sagas, ({ stuck }) => stuck),
   }
 }
 
-const sum = <Item extends { readonly is_lower_bound: boolean }>(
-  items: readonly Item[],
-  countOf: (item: Item) => number,
-): Total => ({
+const sum = <Item>(items: readonly Item[], countOf: (item: Item) => number): Total => ({
   count: items.reduce((total, item) => total + countOf(item), 0),
-  isLowerBound: items.some((item) => item.is_lower_bound && countOf(item) > 0),
+  isLowerBound: false,
 })

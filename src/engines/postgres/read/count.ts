@@ -25,7 +25,10 @@ export async function countInSql(
   const { from, to } = spanOf(ranges)
   const statement = new Statement(from, to)
   const selects = ranges.map((range, at) => statement.select(schema, range, at))
-  const query = { text: selects.join(' union all '), values: statement.values }
+  const query = {
+    text: `select * from (${selects.join(' union all ')}) as totals where $1::text <= $2::text collate "C"`,
+    values: statement.values,
+  }
   const found = await (isStrong
     ? readFirstPage(sources, call, query)
     : sources.connections.query(call, query))
@@ -54,15 +57,30 @@ interface Totals {
 
 const NONE = '-'
 const minimumOf = (hex: string): Uint8Array | undefined => (hex === NONE ? undefined : bytesOfHex(hex))
-const sliceSql = ({ at, length }: KeySlice): string => `substring(key from ${at + 1} for ${length})`
+const literalOf = (bytes: Uint8Array): string => `\\x${hexOf(bytes)}`
+const sliceName = ({ at, length }: KeySlice): string => `key_${at}_${length}`
 
-/** Builds the SQL, and collects its parameters. `$1` and `$2` are the bounds of all ranges. */
+/** The columns that the filters need besides those of the table. Each is computed once for a row. */
+function derivedColumns(filters: readonly RowFilter[]): Map<string, string> {
+  const columns = new Map<string, string>()
+  for (const { key = [], header, minimumOf } of filters) {
+    for (const slice of minimumOf ? [...key, minimumOf] : key)
+      columns.set(sliceName(slice), `substring(key from ${slice.at + 1} for ${slice.length})`)
+    if (header?.length)
+      columns.set(
+        'header',
+        `substring(value for position('\\x0a'::bytea in substring(value for ${HEADER_BYTES_MAX})))`,
+      )
+  }
+  return columns
+}
+
+/** Builds the SQL, and collects its parameters. `$1` and `$2` are the bounds of all ranges, for `readFirstPage`. */
 class Statement {
-  readonly values: string[] = []
-  readonly #span: string
+  readonly values: string[]
 
   constructor(from: Uint8Array, to: Uint8Array) {
-    this.#span = `${this.#bytes(from)} <= ${this.#bytes(to)}`
+    this.values = [from, to].map(literalOf)
   }
 
   /** Selects one row of `Totals`. Its column `version` is the index of the range, because `readFirstPage` needs one. */
@@ -72,7 +90,7 @@ class Statement {
     const minimums = filters.map(({ minimumOf }, at) =>
       minimumOf === undefined
         ? `'${NONE}'`
-        : `coalesce(min(encode(${sliceSql(minimumOf)}, 'hex') collate "C") ${only(at)}, '${NONE}')`,
+        : `coalesce(min(encode(${sliceName(minimumOf)}, 'hex') collate "C") ${only(at)}, '${NONE}')`,
     )
     const entries = filters.flatMap(({ listedBytes }, at) =>
       listedBytes === undefined
@@ -81,15 +99,13 @@ class Statement {
     )
     const listed = entries.length === 0 ? 'null' : `string_agg(case matched ${entries.join(' ')} end, ',')`
     const cases = filters.map((filter, at) => `when ${this.#matches(filter)} then ${at}`)
-    const header = filters.some(({ header }) => header?.length)
-      ? `, substring(value for position('\\x0a'::bytea in substring(value for ${HEADER_BYTES_MAX}))) as header`
-      : ''
+    const derived = [...derivedColumns(filters)].map(([name, sql]) => `, ${sql} as ${name}`).join('')
     // `offset 0` keeps the planner from inlining a column, which would compute it again for each use.
     return `select '${index}' as version, concat_ws(',', ${counts.join()}) as counts,
         concat_ws(',', ${minimums.join()}) as minimums, ${listed} as listed
-      from (select key, value, version, case ${cases.join(' ')} end as matched
-        from (select key, value, version${header} from ${schema}.entry
-          where key >= ${this.#bytes(from)} and key < ${this.#bytes(to)} and ${this.#span} and ${schema}.leads()
+      from (select *, case ${cases.join(' ')} end as matched
+        from (select key, value, version${derived} from ${schema}.entry
+          where key >= ${this.#bytes(from)} and key < ${this.#bytes(to)} and ${schema}.leads()
           offset 0) as found offset 0) as classified`
   }
 
@@ -102,14 +118,17 @@ class Statement {
   }
 
   #onKey(condition: KeyCondition): string[] {
-    return bounded(sliceSql(condition), condition, (bound) => this.#bytes(utf8(bound)))
+    return bounded(sliceName(condition), condition, (bound) => this.#bytes(utf8(bound)))
   }
 
   #onHeader(condition: HeaderCondition): string[] {
     const after = utf8(condition.after)
     const position = `position(${this.#bytes(after)} in header)`
-    const rest = `(encode(substring(header from ${position} + ${after.length} for ${HEADER_DIGITS_MAX}), 'escape') || 'x')`
-    const number = `('0' || left(${rest}, -length(ltrim(${rest}, '0123456789'))))::bigint`
+    const start = `${position} + ${after.length}`
+    // The final `x` keeps btrim from trimming the end.
+    const rest = `(substring(header from ${start} for ${HEADER_DIGITS_MAX}) || 'x'::bytea)`
+    const digits = `substring(${rest} for length(${rest}) - length(btrim(${rest}, '0123456789'::bytea)))`
+    const number = `encode('0'::bytea || ${digits}, 'escape')::bigint`
     return [
       `${position} > 0`,
       ...bounded(number, condition, (bound) => `${this.#parameter(String(bound))}::bigint`),
@@ -117,7 +136,7 @@ class Statement {
   }
 
   #bytes(bytes: Uint8Array): string {
-    return `${this.#parameter(`\\x${hexOf(bytes)}`)}::bytea`
+    return `${this.#parameter(literalOf(bytes))}::bytea`
   }
 
   #parameter(value: string): string {

@@ -160,12 +160,12 @@ function Attention({ blocks, isCertain }: { readonly blocks: Blocks; readonly is
   )
 }
 
-const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: Finding) => (
+const FindingRow = ({ what, section, name, href, count, waitMs }: Finding) => (
   <li>
     <a href={href} class={waitMs === undefined ? 'bad' : 'warn'}>
       <small>{text.value.kinds[section]}</small> <b>{name}</b>{' '}
       <span>
-        {text.value.findings[what](`${formatCount(count)}${isLowerBound ? '+' : ''}`)}{' '}
+        {text.value.findings[what](formatCount(count))}{' '}
         {waitMs !== undefined && <small>{text.value.oldest(span(waitMs))}</small>}
       </span>
     </a>

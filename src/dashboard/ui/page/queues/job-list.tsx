@@ -53,7 +53,7 @@ export function JobList({ queue, counts }: JobListProps) {
           // Hide the counts when the list is filtered by name or key, because they cover the whole queue.
           count:
             counts !== undefined && (name ?? key) === undefined && isCounted(each) ? (
-              <Count of={counts[each]} isLowerBound={counts.is_lower_bound} isBad={each === 'failed'} />
+              <Count of={counts[each]} isBad={each === 'failed'} />
             ) : undefined,
         }))}
       />

@@ -41,7 +41,6 @@ export function QueuePage({ queue }: { readonly queue: string }) {
                   [text.keyRate, details.per_key?.per_second],
                 ]}
               />
-              {details.is_lower_bound && <p class="footnote">{text.lowerBounds}</p>}
             </>
           )}
         </Loaded>
@@ -58,14 +57,7 @@ export const JobCount = ({
 }: {
   readonly queue: QueueSummary
   readonly state: CountedState
-}) => (
-  <Count
-    of={queue[state]}
-    isLowerBound={queue.is_lower_bound}
-    isBad={state === 'failed'}
-    href={href(['queues', queue.name], { state })}
-  />
-)
+}) => <Count of={queue[state]} isBad={state === 'failed'} href={href(['queues', queue.name], { state })} />
 
 export function PauseButton({ queue: { name, paused } }: { readonly queue: QueueSummary }) {
   const { pause, resume } = queueText.value

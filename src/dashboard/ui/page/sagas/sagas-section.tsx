@@ -27,12 +27,7 @@ function SagaList() {
     title: text.states[state],
     kind: 'number' as const,
     cell: (saga: SagaCounts) => (
-      <Count
-        of={saga[state]}
-        isLowerBound={saga.is_lower_bound}
-        isBad={state === 'stuck'}
-        href={href(['sagas', saga.name], { state })}
-      />
+      <Count of={saga[state]} isBad={state === 'stuck'} href={href(['sagas', saga.name], { state })} />
     ),
   })
   return (
@@ -47,7 +42,7 @@ function SagaList() {
           {
             title: text.due,
             kind: 'number',
-            cell: (saga) => <Count of={saga.due} isLowerBound={saga.is_lower_bound} />,
+            cell: (saga) => <Count of={saga.due} />,
           },
           count('running'),
           count('waiting'),
@@ -55,13 +50,8 @@ function SagaList() {
           {
             title: text.recentlyFailed,
             kind: 'number',
-            cell: ({ name, failed, has_more_failed }) => (
-              <Count
-                of={failed}
-                isLowerBound={has_more_failed}
-                isBad
-                href={href(['sagas', name], { state: 'failed' })}
-              />
+            cell: ({ name, failed }) => (
+              <Count of={failed} isBad href={href(['sagas', name], { state: 'failed' })} />
             ),
           },
           {

@@ -28,12 +28,12 @@ export function GroupPage({ topic, group }: { readonly topic: string; readonly g
         ]}
       />
       <Loaded of={{ ...polled, found }}>
-        {({ lag, oldest_at_ms, dead_letters, is_lower_bound, processes }) => (
+        {({ lag, oldest_at_ms, dead_letters, processes }) => (
           <Facts
             of={[
               [text.lag, polled.found?.is_external ? text.unknown : <Count of={lag} />],
               [text.oldest, oldest_at_ms !== undefined && <Time ms={oldest_at_ms} />],
-              [text.deadLetters, <Count of={dead_letters} isLowerBound={is_lower_bound} isBad />],
+              [text.deadLetters, <Count of={dead_letters} isBad />],
               [
                 text.members,
                 processes.map(({ name }) => name).join(', ') || <Badge tone="warn">{text.noMembers}</Badge>,

@@ -74,12 +74,7 @@ function TopicList() {
             title: text.deadLetters,
             kind: 'number',
             cell: ({ name, groups }) => (
-              <Count
-                of={total(groups, 'dead_letters')}
-                isLowerBound={groups.some((group) => group.is_lower_bound)}
-                isBad
-                href={href(['topics', name])}
-              />
+              <Count of={total(groups, 'dead_letters')} isBad href={href(['topics', name])} />
             ),
           },
         ]}
@@ -122,14 +117,7 @@ function TopicPage({ topic }: { readonly topic: string }) {
                 {
                   title: text.deadLetters,
                   kind: 'number',
-                  cell: (group) => (
-                    <Count
-                      of={group.dead_letters}
-                      isLowerBound={group.is_lower_bound}
-                      isBad
-                      href={groupHref(group)}
-                    />
-                  ),
+                  cell: (group) => <Count of={group.dead_letters} isBad href={groupHref(group)} />,
                 },
               ]}
             />

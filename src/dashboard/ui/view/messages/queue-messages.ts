@@ -12,7 +12,6 @@ export const queueMessages = sectionMessages(
     oldestWait: 'Oldest wait',
     keyConcurrency: 'Concurrency per key',
     keyRate: 'Jobs per second per key',
-    lowerBounds: 'This queue is too large to count in full, so these counts are lower bounds.',
     states: {
       waiting: 'Waiting',
       delayed: 'Delayed',
@@ -147,7 +146,6 @@ export const queueMessages = sectionMessages(
     oldestWait: '최장 대기',
     keyConcurrency: '키별 동시 실행 수',
     keyRate: '키별 초당 작업 수',
-    lowerBounds: '큐가 너무 커서 전부 세지 않았습니다. 실제 개수는 표시된 값 이상입니다.',
     states: {
       waiting: '대기',
       delayed: '지연',
