@@ -19,6 +19,8 @@ export interface Application<Operation = unknown> {
   apply(operation: Operation): Promise<unknown>
   /** Called after each operation, and while time passes. */
   observe?(hasStoreChanged: boolean): Promise<void>
+  /** Called when a worker has closed with `whenIdle`. Returns the work that was due at `sinceMs`, and that it has left. */
+  dueWork?(sinceMs: number): Promise<readonly string[]>
   /** Does what work still needs from an operator, and returns the unfinished work. Repeated until there is none. */
   finish(): Promise<readonly string[]>
   check(): Promise<void>

@@ -21,10 +21,19 @@ export const behaviours: Choices<Behaviour> = {
   failures: [1, 2, 6],
 }
 
+/** What a handler is told about its job, event or step. */
+export interface Told {
+  readonly id?: string
+  readonly name?: string | undefined
+  readonly attempt?: number
+  readonly isLastAttempt?: boolean
+}
+
 /** One call of a handler. What has not happened is at infinity. */
 export interface Attempt {
   readonly name: string
   readonly process: Process
+  readonly told: Told
   /** `start` and `end` are line numbers of the trace. */
   readonly start: number
   readonly startMs: number
@@ -35,6 +44,8 @@ export interface Attempt {
   confirmed?: number
   /** The line at which it was aborted while its process was closing. */
   shutDown?: number
+  /** Whether it called `job.snooze`. */
+  isSnoozed?: boolean
   outcome?: 'returns' | 'throws' | 'is killed'
 }
 
@@ -50,7 +61,7 @@ export async function handle<Result>(
   world: World,
   process: Process,
   { name, behaviour, attempts }: Work,
-  signal: AbortSignal,
+  { signal, id, name: toldName, attempt: ordinal, isLastAttempt }: Told & { readonly signal: AbortSignal },
   effect: (attempt: Attempt) => Result | Promise<Result>,
 ): Promise<Result> {
   if (process.state === 'gone') return never()
@@ -58,7 +69,8 @@ export async function handle<Result>(
   const attempt: Attempt = {
     name,
     process,
-    start: world.log(`${name} starts on ${process.name}`),
+    told: { id, name: toldName, attempt: ordinal, isLastAttempt },
+    start: world.log(`${name} starts${isLastAttempt ? ' its last attempt' : ''} on ${process.name}`),
     startMs: Date.now(),
     end: Infinity,
     endMs: Infinity,

@@ -1,4 +1,5 @@
 import { inspect } from 'node:util'
+import type { DureCloseOptions } from '../../../src/app/close-options.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { aroundOf } from './around.ts'
@@ -68,10 +69,10 @@ export class ScenarioRun {
         else worker.requestsUntilCrash = disturbance.afterRequests
         return
       case 'deploy':
-        await this.#stop(worker, disturbance.timeoutMs)
+        await this.#stop(worker, disturbance.close)
         return this.#start(index, disturbance.release)
       case 'stop all workers':
-        for (const each of world.workers) await this.#stop(each, 1_000)
+        for (const each of world.workers) await this.#stop(each, { timeoutMs: 1_000 })
         this.#isStopped = true
         await this.#wait(disturbance.durationMs)
         // The next operation is applied before the workers return.
@@ -89,12 +90,22 @@ export class ScenarioRun {
     if (process.state === 'starting') process.state = 'up'
   }
 
-  async #stop(process: Process, timeoutMs: number): Promise<void> {
+  async #stop(process: Process, options: DureCloseOptions): Promise<void> {
+    const { world } = this
+    const [sinceMs, line] = [Date.now(), world.trace.length]
     await this.#callIn(process, () => {
       process.state = 'closing'
-      return process.dure.close({ timeoutMs })
+      return process.dure.close(options)
     })
-    this.world.exit(process)
+    const hasCrashed = process.state === 'gone'
+    world.exit(process)
+    if (!options.whenIdle || hasCrashed || !this.#environment.isVirtual) return
+    if (world.trace.slice(line).some((each) => each.includes('close ran out of time'))) return
+    const left = (
+      await this.#each(async (application) => (await application.dueWork?.(sinceMs)) ?? [])
+    ).flat()
+    if (left.length > 0)
+      throw new Violation('a close with whenIdle leaves no due work, or warns', left.join(', '))
   }
 
   /** Waits for a call, or until a handler crashes the process that makes it. */
@@ -142,7 +153,7 @@ export class ScenarioRun {
     for (const [worker, process] of world.workers.entries()) {
       process.requestsUntilCrash = Infinity
       if (process.release !== release)
-        await this.#disturb({ kind: 'deploy', worker, release, timeoutMs: 5_000 })
+        await this.#disturb({ kind: 'deploy', worker, release, close: { timeoutMs: 5_000 } })
     }
     let unfinished: string[] = []
     for (const stepMs of this.#stepsOf(this.#environment.isVirtual ? LONG_AFTER_MS : REAL_FINISH_MS_MAX)) {

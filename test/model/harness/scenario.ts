@@ -1,4 +1,5 @@
 import fc from 'fast-check'
+import type { DureCloseOptions } from '../../../src/app/close-options.ts'
 import { AROUNDS } from './around.ts'
 import { DAY_MS, type Drawn, HOUR_MS, record, sometimes, variant } from './draw.ts'
 import type { Feature } from './feature.ts'
@@ -19,7 +20,11 @@ const disturbance = fc.oneof(
   variant(3, 'deploy', {
     worker,
     release: fc.constantFrom<Release>('original', 'changed', 'faulty'),
-    timeoutMs: fc.constantFrom(5_000, 100),
+    close: fc.constantFrom<DureCloseOptions>(
+      { timeoutMs: 5_000 },
+      { timeoutMs: 100 },
+      { whenIdle: true, timeoutMs: 20_000 },
+    ),
   }),
 )
 

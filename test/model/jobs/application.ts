@@ -1,6 +1,6 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import { decodeLive, hasEnded } from '../../../src/blocks/queue/handle/job-state.ts'
-import type { Job as ClaimedJob } from '../../../src/blocks/queue/job-handler.ts'
+import type { Job as ClaimedJob, QueueWorker } from '../../../src/blocks/queue/job-handler.ts'
 import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { AddedJob, Queue } from '../../../src/blocks/queue/queue.ts'
@@ -10,25 +10,30 @@ import type { Application, Feature } from '../harness/feature.ts'
 import { follow, isPending, readEffects } from '../harness/handler.ts'
 import { Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
+import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
+import { attemptGuarantees, timedAttemptGuarantees } from './attempt-guarantees.ts'
 import { type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees, timedGuarantees } from './guarantees.ts'
 import { handleJob } from './handle-job.ts'
-import { type History, type Job, type Observation, resultOf } from './history.ts'
-
-type Add = Extract<Operation, { kind: 'add' }> & Setup['usual']
+import { concurrencyAt, type History, type Job, type Observation, resultOf } from './history.ts'
+import { keyGuarantees, timedKeyGuarantees } from './key-guarantees.ts'
 
 export const jobs: Feature<Setup, Operation> = {
   setup,
   operation,
-  permanentRows: /^\+queue\/jobs\/(limits|gate)\b/,
+  permanentRows: /^\+queue\/jobs\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new JobsApplication(world, drawn),
 }
+
+const holderOf = ({ options: { uniqueKey } }: Job, pending: readonly Job[]): Job | undefined =>
+  uniqueKey === undefined ? undefined : pending.find(({ options }) => options.uniqueKey === uniqueKey)
 
 /** Uses one queue, and records its history. The changed release raises `perKey.concurrency`. */
 class JobsApplication implements Application<Operation> {
   readonly #world: World
   readonly #history: History
   readonly #queue: Queue<number, string>
+  readonly #workers = new Map<Process, QueueWorker>()
   #open: Observation['open'] = new Map()
   #claimed: readonly Job[] = []
   #isPaused = false
@@ -43,6 +48,8 @@ class JobsApplication implements Application<Operation> {
       calls: [],
       observations: [],
       listings: [],
+      refusals: [],
+      resizes: [],
       limitRaised: Infinity,
       deadLetters: [],
       effects: new Map(),
@@ -63,14 +70,14 @@ class JobsApplication implements Application<Operation> {
     const limiter =
       quota &&
       process.dure.limiter('quota', { ...quota.limiter, perMs: this.#world.shortened(quota.limiter.perMs) })
-    if (batch === undefined)
-      await queue.work((job) => this.#handle(process, [job])[0]!, { ...work, limiter, cost: quota?.cost })
-    else
-      await queue.workMany((all) => Promise.allSettled(this.#handle(process, all)), {
-        ...work,
-        size: 3,
-        ...batch,
-      })
+    const worker = await (batch === undefined
+      ? queue.work((job) => this.#handle(process, [job])[0]!, { ...work, limiter, cost: quota?.cost })
+      : queue.workMany((all) => Promise.allSettled(this.#handle(process, all)), {
+          ...work,
+          size: 3,
+          ...batch,
+        }))
+    this.#workers.set(process, worker)
   }
 
   async apply(operation: Operation): Promise<unknown> {
@@ -96,6 +103,7 @@ class JobsApplication implements Application<Operation> {
         const retry = () => this.#queue.get(job.id!).retry()
         if (deadLetters.includes(job)) return this.#replay([job], retry)
         job.dueMs = Math.min(job.dueMs, Date.now())
+        job.isHurried = true
         // On real time, the job may have become a dead letter since it was observed.
         return this.#world.environment.isVirtual && retry()
       }
@@ -104,6 +112,22 @@ class JobsApplication implements Application<Operation> {
           return this.#replay(deadLetters, () => this.#queue.replayDeadLetters())
         for (const job of deadLetters) await this.#replay([job], () => this.#queue.get(job.id!).retry())
         return
+      case 'discard': {
+        const letter = pick(await collect(this.#queue.deadLetters()), operation.job)
+        if (letter === undefined) return
+        const job = this.#identify(letter)
+        if (await letter.discard()) job.discarded = this.#world.log(`${job.name} is discarded`)
+        return
+      }
+      case 'setConcurrency': {
+        const { concurrency } = operation
+        const process = pick(this.#world.workers, operation.worker)!
+        // On real time, a job may be claimed before the call and start after it.
+        const isLower = concurrency < concurrencyAt(this.#history, process, Infinity)
+        if (process.state !== 'up' || (isLower && !this.#world.environment.isVirtual)) return
+        this.#history.resizes.push({ process, line: this.#world.trace.length, concurrency })
+        return this.#workers.get(process)!.setConcurrency(concurrency)
+      }
       case 'pause':
       case 'resume':
         this.#isPaused = operation.kind === 'pause'
@@ -115,7 +139,7 @@ class JobsApplication implements Application<Operation> {
     const history = this.#history
     if (hasStoreChanged) {
       const listed = await collect(this.#queue.list())
-      history.listings.push({ listed, counts: await this.#queue.count() })
+      history.listings.push({ atMs: Date.now(), listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
       const rows = history.setup.quota
@@ -125,17 +149,38 @@ class JobsApplication implements Application<Operation> {
       this.#claimed = [...this.#open.keys()].filter(({ id }) => ids.includes(id!))
       const letters = await collect(this.#queue.deadLetters())
       history.deadLetters = letters.map((letter) => this.#identify(letter))
-      for (const job of history.deadLetters)
+      for (const [at, job] of history.deadLetters.entries()) {
         job.deadLettered ??= this.#world.log(`${job.name} is a dead letter`)
+        job.failedMs = letters[at]!.failedAtMs
+      }
+      // The list has the displaced id of a dead letter whose id a later job has.
+      for (const each of listed) if (each.state === 'failed' && each.data !== undefined) this.#identify(each)
     }
     history.observations.push({
+      line: this.#world.trace.length,
       atMs: Date.now(),
       isPaused: this.#isPaused,
       workers: this.#world.workers.filter(({ state }) => state === 'up'),
       keyLimit: this.#keyLimit,
       open: this.#open,
       claimed: this.#claimed,
+      deadLetters: history.deadLetters,
     })
+  }
+
+  async dueWork(sinceMs: number): Promise<string[]> {
+    await this.observe(true)
+    if (this.#isPaused) return []
+    const isFree = ({ key, options }: Job): boolean =>
+      !options.debounce && (key === undefined || this.#keyLimit === Infinity)
+    const isDue = (job: Job): boolean =>
+      job.attempts.length === 0 && job.dueMs + this.#world.skewMs <= sinceMs
+    return [...this.#open]
+      .filter(
+        ([job, { state }]) =>
+          state === 'waiting' && !this.#claimed.includes(job) && isFree(job) && isDue(job),
+      )
+      .map(([{ name }]) => name)
   }
 
   async finish(): Promise<string[]> {
@@ -147,8 +192,9 @@ class JobsApplication implements Application<Operation> {
 
   async check(): Promise<void> {
     this.#history.effects = await readEffects(this.#world.observer)
-    verify(guarantees, this.#history)
-    if (this.#world.environment.isVirtual) verify(timedGuarantees, this.#history)
+    verify({ ...keyGuarantees, ...attemptGuarantees, ...guarantees }, this.#history)
+    if (this.#world.environment.isVirtual)
+      verify({ ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees }, this.#history)
   }
 
   async cleanUp(): Promise<void> {
@@ -191,32 +237,35 @@ class JobsApplication implements Application<Operation> {
       : this.#history.jobs.findLast((job) => job.id === id && !job.duplicateOf)
   }
 
-  async #add(add: Add): Promise<void> {
-    const dure = this.#world.producers[add.producer]!
-    const queue = this.#queueOf(dure)
-    const options = this.#validOptions(add)
-    const { idempotencyKey, debounce, ...shared } = options
-    // Descending, so that the order of the ids is not the order of the jobs.
-    const keyAt = (at: number) => idempotencyKey && `${idempotencyKey}${9 - at}`
-    const jobs = Array.from({ length: add.count }, (_, at) =>
-      this.#record(add, { ...options, idempotencyKey: keyAt(at) }, at),
-    )
-    const numbers = jobs.map(({ number }) => number)
-    if (add.call === 'addMany' && !debounce) {
-      const keyOf = idempotencyKey ? (number: number) => keyAt(numbers.indexOf(number))! : undefined
-      const added = await queue.addMany(numbers, { ...shared, idempotencyKey: keyOf })
-      for (const [at, job] of jobs.entries()) this.#accept(job, added[at]!)
-    } else if (add.call === 'tx' && !debounce && !idempotencyKey) {
-      await dure.transact((tx) => queue.addMany(numbers, { ...shared, tx }))
-    } else for (const job of jobs) this.#accept(job, await queue.add(job.number, job.options))
+  /** The jobs that are pending now. The last observation may be older, because an expiry changes no row. */
+  async #listPending(): Promise<Job[]> {
+    const listed = await collect(this.#queue.list())
+    return listed.filter(({ state }) => !hasEnded(state)).map((state) => this.#identify(state))
   }
 
-  /** Leaves out the combinations that `add` refuses. */
-  #validOptions({ options, debounce }: Add): JobOptions {
-    const { key, priority, delayMs, runAt, ...rest } = options
-    if (debounce) return { key, priority, debounce: { key: 'd', delayMs: 2_000, ...debounce } }
-    if (runAt !== undefined) return { key, priority, ...rest, runAt: Date.now() + Number(runAt) }
-    return { key, priority, ...rest, delayMs: delayMs && this.#world.shortened(delayMs) }
+  async #add(add: Add): Promise<void> {
+    const world = this.#world
+    const dure = world.producers[add.producer]!
+    const queue = this.#queueOf(dure)
+    const options = validOptions(world, add)
+    const pending = options.uniqueKey ? await this.#listPending() : []
+    const jobs = Array.from({ length: add.count }, (_, at) =>
+      this.#record(add, optionsAt(add, options, at), at),
+    )
+    const numbers = jobs.map(({ number }) => number)
+    const many = optionsOfMany(add, jobs)
+    // A transaction does not report duplicates, so it is used only where they can be predicted.
+    const isPredictable = !options.uniqueKey || (world.environment.isVirtual && world.skewMs === 0)
+    if (add.call === 'tx' && !options.debounce && !options.idempotencyKey && isPredictable) {
+      for (const job of jobs) {
+        job.duplicateOf = holderOf(job, pending)
+        if (!job.duplicateOf) pending.push(job)
+      }
+      await dure.transact((tx) => queue.addMany(numbers, { ...many, tx }))
+    } else if (add.call.startsWith('addMany')) {
+      const added = await queue.addMany(numbers, many)
+      for (const [at, job] of jobs.entries()) this.#accept(job, added[at]!, pending)
+    } else for (const job of jobs) this.#accept(job, await queue.add(job.number, job.options), pending)
   }
 
   #record({ behaviour }: Add, options: JobOptions, at: number): Job {
@@ -230,6 +279,7 @@ class JobsApplication implements Application<Operation> {
       behaviour: at === 0 ? behaviour : { ...behaviour, quirk: undefined },
       options,
       key: options.key ?? setup.queue.key?.(number),
+      added: this.#world.trace.length,
       addedMs: Date.now(),
       dueMs,
       expiryMs: Math.max(dueMs, Date.now()) + (options.expiresInMs ?? Infinity),
@@ -240,7 +290,7 @@ class JobsApplication implements Application<Operation> {
     return job
   }
 
-  #accept(job: Job, added: AddedJob<string>): void {
+  #accept(job: Job, added: AddedJob<string>, pending: Job[]): void {
     const earlier = this.#history.jobs
       .slice(0, job.number)
       .findLast(({ id, duplicateOf }) => id === added.id && !duplicateOf)
@@ -248,6 +298,9 @@ class JobsApplication implements Application<Operation> {
     if (job.options.debounce) {
       if (earlier) earlier.mergedInto = job
     } else if (added.isDuplicate) job.duplicateOf = earlier
+    if (!added.isDuplicate) pending.push(job)
+    else if (job.options.uniqueKey)
+      this.#history.refusals.push({ job, owner: earlier, pending: [...pending] })
     this.#world.log(`${job.name} is ${added.isDuplicate ? 'a duplicate of' : 'added as'} ${added.id}`)
     // A caller of `result` removes its expired job, so most of them are left to the workers.
     if (job.options.expiresInMs !== undefined && job.number % 4 !== 0) return
@@ -256,7 +309,7 @@ class JobsApplication implements Application<Operation> {
 
   async #replay(letters: readonly Job[], replay: () => Promise<unknown>): Promise<void> {
     const { jobs, setup, observations } = this.#history
-    for (const letter of letters) letter.isReplayed = true
+    const pending = letters.some(({ options }) => options.uniqueKey) ? await this.#listPending() : []
     // With a limiter, a job gets its final data before it waits for units, or is refused for its cost.
     const hasStarted = (job: Job): boolean =>
       job.attempts.length > 0 ||
@@ -276,14 +329,16 @@ class JobsApplication implements Application<Operation> {
     const replays = jobs
       .filter((job) => letters.includes(job) && !isSuperseded(jobs[job.number]!))
       .map((letter, at): Job => {
+        const { priority, name, attempts, backoffMs, uniqueKey } = letter.options
         return {
           name: `${letter.name} replayed`,
           number: letter.number,
           // If a later job has reused the id, the replay may get another one.
           id: this.#target([letter], 0) === letter ? letter.id : undefined,
           behaviour: { ...letter.behaviour, failures: 0, quirk: undefined },
-          options: { priority: letter.options.priority },
+          options: { priority, name, attempts, backoffMs, uniqueKey },
           key: letter.key,
+          added: this.#world.trace.length,
           addedMs: Date.now(),
           dueMs: Date.now(),
           expiryMs: Infinity,
@@ -293,7 +348,30 @@ class JobsApplication implements Application<Operation> {
       })
     jobs.push(...replays)
     const known = replays.filter(({ id }) => id !== undefined)
-    await replay()
-    for (const job of known) job.reply = follow(this.#world, job.name, this.#queue.get(job.id!).result())
+    const refusals = await this.#refusalsOf(replay)
+    const refused = known.filter(({ id }) => refusals.has(id!))
+    const accepted = known.filter((job) => !refused.includes(job))
+    for (const job of refused) jobs.splice(jobs.indexOf(job), 1)
+    for (const job of refused) {
+      const owner = jobs.findLast(({ id, duplicateOf }) => id === refusals.get(job.id!) && !duplicateOf)
+      this.#history.refusals.push({ job, owner, pending: [...pending, ...accepted] })
+    }
+    for (const letter of letters) letter.isReplayed = !refused.some(({ number }) => number === letter.number)
+    for (const job of accepted) job.reply = follow(this.#world, job.name, this.#queue.get(job.id!).result())
+  }
+
+  /** Maps the id of each dead letter that a replay refuses, with an error or a warning, to the id of its key's owner. */
+  async #refusalsOf(replay: () => Promise<unknown>): Promise<Map<string, string>> {
+    const { trace } = this.#world
+    const from = trace.length
+    await replay().catch((error) => {
+      if (error.code !== 'not-unique') throw error
+      this.#world.log(error.message)
+    })
+    const found = trace
+      .slice(from)
+      .join('\n')
+      .matchAll(/dead letter (\S+) was not replayed, because the pending job (\S+)/g)
+    return new Map([...found].map(([, id, owner]) => [id!, owner!]))
   }
 }

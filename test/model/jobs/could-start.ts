@@ -1,18 +1,21 @@
+import { BREAKER_JOBS } from '../harness/attempt-rules.ts'
 import { type Attempt, DEFAULT_GRACE_MS } from '../harness/handler.ts'
-import { canNeverFit, costOf, type History, type Job, type Observation, unitsBetween } from './history.ts'
+import {
+  canNeverFit,
+  concurrencyAt,
+  costOf,
+  type History,
+  type Job,
+  type Observation,
+  unitsBetween,
+} from './history.ts'
 
 /** The liveness timeout, and the time that the other workers need to notice it. */
 const RECOVERY_MS = 16_000
-/** The circuit breaker opens when this many jobs fail. */
-const BREAKER_JOBS = 5
 
 /** Whether a job was runnable, and every limit had room for it, for the whole time between two observations. */
-export function couldStart(
-  { world, setup, jobs, calls }: History,
-  job: Job,
-  from: Observation,
-  to: Observation,
-): boolean {
+export function couldStart(history: History, job: Job, from: Observation, to: Observation): boolean {
+  const { world, setup, jobs, calls } = history
   const state = from.open.get(job)
   if (state === undefined || !to.open.has(job) || from.isPaused || to.isPaused) return false
   const { work, perKey } = setup
@@ -71,5 +74,10 @@ export function couldStart(
 
   const load = (worker: unknown): number =>
     calls.filter((call) => call[0]?.process === worker && call.some(isRunning)).length
-  return from.workers.some((worker) => to.workers.includes(worker) && load(worker) < (work.concurrency ?? 1))
+  return from.workers.some(
+    (worker) =>
+      to.workers.includes(worker) &&
+      load(worker) <
+        Math.min(concurrencyAt(history, worker, from.line), concurrencyAt(history, worker, to.line)),
+  )
 }

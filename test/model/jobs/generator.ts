@@ -63,6 +63,7 @@ export const perKey = fc.oneof(
 export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
   key: [oneKey, threeKeys],
   keepMs: [0, 600_000, 3 * DAY_MS],
+  keepFailedMs: [20_000, 600_000, 3 * DAY_MS],
   schema: [anySchema()],
 })
 
@@ -81,7 +82,7 @@ export const workOptions = options<Omit<WorkOptions<number>, 'limiter' | 'cost'>
 type AllAddOptions = AddOptions & Omit<AddManyOptions<number>, keyof AddOptions>
 
 const jobKind = record({
-  options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce'>>(
+  options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce' | 'uniqueKey'>>(
     {
       delayMs: [1_500, 2 * DAY_MS],
       // Relative to the time of the call.
@@ -90,9 +91,14 @@ const jobKind = record({
       priority: [5, -5],
       idempotencyKey: ['y', 'y', 'x'],
       key: ['a', 'b'],
+      name: ['mail', 'report'],
+      attempts: [1, 2, 4],
+      backoffMs: [0, 3_000],
     },
     4,
   ),
+  /** It gives way to a debounce key or an idempotency key. */
+  uniqueKey: sometimes(fc.constantFrom('u', 'u', 'v'), 3),
   debounce: sometimes(options<Debounce>({ key: ['e'], delayMs: [200], delayMsMax: [2_000, 4_000] }), 7),
   behaviour: options<JobBehaviour>(
     {
@@ -124,13 +130,15 @@ export const setup = record({
 export const operation = fc.oneof(
   variant(14, 'add', {
     producer,
-    call: fc.constantFrom('add', 'add', 'addMany', 'tx'),
+    call: fc.constantFrom('add', 'add', 'addMany', 'addMany with functions', 'tx'),
     count: fc.constantFrom(1, 1, 1, 2, 2, 5, 14),
     own: sometimes(jobKind, 2),
   }),
   variant(4, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
   variant(2, 'retry', { job: reference }),
   variant(2, 'replay', {}),
+  variant(1, 'discard', { job: reference }),
+  variant(2, 'setConcurrency', { worker: reference, concurrency: fc.constantFrom(1, 2, 5) }),
   variant(1, 'pause', {}),
   variant(2, 'resume', {}),
 )

@@ -1,8 +1,16 @@
-import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
+import { failsAtOnce, limitOf, policyOf } from '../harness/attempt-rules.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
-import { canNeverFit, type History, type Job, resultOf, unitsBetween } from './history.ts'
+import {
+  canNeverFit,
+  concurrencyAt,
+  type History,
+  type Job,
+  pairs,
+  resultOf,
+  unitsBetween,
+} from './history.ts'
 
 /** How long a job may wait although it could start. */
 const START_WITHIN_MS = 1_500
@@ -39,28 +47,14 @@ export const guarantees: Guarantees<History> = {
     }
   },
 
-  *'an idempotency key deduplicates for a day, unless its job was cancelled or has expired'({ jobs }) {
-    for (const [first, second] of pairs(jobs)) {
-      if (!second.options.idempotencyKey || first.id !== second.id || first.duplicateOf) continue
-      const isTaken = !first.cancelled && first.attempts.length > 0 && second.addedMs < first.addedMs + DAY_MS
-      if (isTaken && !second.duplicateOf) yield `${second.name} was accepted after ${first.name}`
-    }
-  },
-
-  *'a dead letter is kept until it is replayed'({ jobs, deadLetters, setup }) {
-    for (const job of jobs) {
-      const hasFailed =
-        job.reply?.code === 'job-failed' && ownerOf(job) === job && setup.work.onError !== skip
-      if ((job.deadLettered || hasFailed) && !job.isReplayed && !deadLetters.includes(job))
-        yield `${job.name} is gone`
-    }
-  },
-
-  *'a worker runs no more handlers than its concurrency'({ calls, setup: { work, batch } }) {
+  *'a worker runs no more handlers than its concurrency'(history) {
+    const { calls, setup } = history
+    const { work, batch } = setup
     for (const attempt of calls.flat()) {
       const own = calls.filter((call) => call[0]?.process === attempt.process)
       const running = own.filter((call) => runningAt(attempt, call, work.graceMs).length > 0)
-      if (running.length > (work.concurrency ?? 1)) yield `${names(running.flat())} ran together`
+      if (running.length > concurrencyAt(history, attempt.process, attempt.start))
+        yield `${names(running.flat())} ran together`
     }
     for (const call of calls) if (call.length > (batch?.size ?? 3)) yield `${names(call)} were one batch`
   },
@@ -93,9 +87,7 @@ export const timedGuarantees: Guarantees<History> = {
   *'counts agree with lists'({ listings }) {
     for (const { counts, listed } of listings) {
       const count = (phase: string): number => listed.filter(({ state }) => state === phase).length
-      // A dead letter shares its id with a later job that reuses the idempotency key.
-      if (new Set(listed.map(({ id, addedAtMs }) => `${id} ${addedAtMs}`)).size < listed.length)
-        yield 'a job is listed twice'
+      if (new Set(listed.map(({ id }) => id)).size < listed.length) yield 'an id is listed twice'
       for (const phase of ['waiting', 'delayed', 'running'] as const) {
         if (counts[phase] !== count(phase))
           yield `${counts[phase]} jobs are counted as ${phase}, and ${count(phase)} are listed`
@@ -185,14 +177,21 @@ export const timedGuarantees: Guarantees<History> = {
     }
   },
 
-  *'the jobs of one key that wait for units do not fill a worker'({ setup, world, observations }) {
-    const { concurrency = 1, perSecond = setup.perKey.perSecond } = setup.work
+  *'the jobs of one key that wait for units do not fill a worker'({ setup, world, observations, resizes }) {
+    const { concurrency: initial = 1, perSecond = setup.perKey.perSecond } = setup.work
     // Claimed jobs also wait for rate limits, and after a crash.
-    if (concurrency === 1 || perSecond !== undefined || world.crashes.length > 0) return
-    for (const { claimed, open, workers } of observations) {
+    if (perSecond !== undefined || world.crashes.length > 0) return
+    for (const { line, claimed, open, workers } of observations) {
+      // A job may have been claimed under an earlier concurrency. With a concurrency of 1, one job fills the worker.
+      const places = workers.map((worker) => {
+        const own = resizes.filter((each) => each.process === worker && each.line <= line)
+        return Math.max(2, initial, ...own.map(({ concurrency }) => concurrency)) - 1
+      })
+      if (initial === 1 && resizes.length === 0) return
       const waiting = claimed.filter((job) => job.key !== undefined && open.get(job)?.state === 'waiting')
       for (const [key, own] of Map.groupBy(waiting, (job) => job.key))
-        if (own.length > workers.length * (concurrency - 1)) yield `${own.length} jobs of ${key} are claimed`
+        if (own.length > places.reduce((sum, count) => sum + count, 0))
+          yield `${own.length} jobs of ${key} are claimed`
     }
   },
 
@@ -225,13 +224,14 @@ function mayFail({ world, calls, setup: { work } }: History, job: Job): boolean 
   const isAborted = (attempt: Attempt): boolean =>
     calls.some((call) => call.includes(attempt) && call.some(({ abortMs }) => abortMs < Infinity))
   const failures = job.attempts.filter((each) => each.outcome === 'throws' || isAborted(each)).length
-  if (failures > 0 && (work.onError === deadLetter || work.onError === skip)) return true
+  if (failures > 0 && failsAtOnce(work)) return true
   const crashes = world.crashes.filter(
     ({ atMs, line }) => atMs >= job.addedMs && line < (job.deadLettered ?? Infinity),
   )
   // Jobs that crash their workers cannot fail a sound job, unless it has only one attempt.
   const isBystander = failures === 0 && crashes.every(({ by }) => by !== undefined && by !== job.name)
-  return failures + crashes.length >= (work.attempts ?? 5) && (!isBystander || work.attempts === 1)
+  const limit = limitOf(policyOf(work, job.options))
+  return failures + crashes.length >= limit && (!isBystander || limit === 1)
 }
 
 function reportedEnds({ reply = {}, cancelled, deadLettered }: Job): string[] {
@@ -247,10 +247,6 @@ function reportedEnds({ reply = {}, cancelled, deadLettered }: Job): string[] {
 function ownerOf(job: Job): Job {
   const other = job.duplicateOf ?? job.mergedInto
   return other === undefined ? job : ownerOf(other)
-}
-
-function* pairs<Item>(items: readonly Item[]): Generator<[earlier: Item, later: Item]> {
-  for (const [at, later] of items.entries()) for (const earlier of items.slice(0, at)) yield [earlier, later]
 }
 
 function* attemptsByKey(jobs: readonly Job[]): Generator<Attempt[]> {

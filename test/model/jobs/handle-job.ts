@@ -15,8 +15,11 @@ export function handleJob(
 ): Promise<string> {
   const { dure } = process
   const { quirk, confirms } = work.behaviour
-  return handle(world, process, work, job.signal, async (attempt) => {
-    if (quirk === 'snoozes once' && work.attempts.length === 1) job.snooze(700)
+  return handle(world, process, work, job, async (attempt) => {
+    if (quirk === 'snoozes once' && work.attempts.length === 1) {
+      attempt.isSnoozed = true
+      job.snooze(700)
+    }
     if (quirk === 'reports progress') await job.report(job.attempt)
     if (quirk === 'crashes its worker') {
       world.crash(process, work.name)

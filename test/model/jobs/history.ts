@@ -11,6 +11,8 @@ export interface Job extends Work {
   readonly behaviour: JobBehaviour
   readonly options: JobOptions
   readonly key: string | undefined
+  /** The line of the trace at which it was added. */
+  readonly added: number
   readonly addedMs: number
   dueMs: number
   /** `retry` makes a delayed job due earlier, and leaves this deadline as it is. */
@@ -20,7 +22,7 @@ export interface Job extends Work {
   /** An add in a transaction returns nothing, so its id is known only once the job is seen. */
   id?: string
   reply?: Reply
-  /** The job that had this one's idempotency key. */
+  /** The job that had this one's idempotency key or unique key. */
   duplicateOf?: Job
   /** The add that replaced this one's data by debouncing. */
   mergedInto?: Job
@@ -28,11 +30,27 @@ export interface Job extends Work {
   cancelled?: number
   /** The line at which it was first listed as a dead letter. */
   deadLettered?: number
+  /** When it became a dead letter, by the clock of its worker. */
+  failedMs?: number
+  /** The line at which its dead letter was discarded. */
+  discarded?: number
   isReplayed?: boolean
+  /** Whether `retry` was called to end its delay. */
+  isHurried?: boolean
+}
+
+/** An add or a replay that had no effect because of its unique key. */
+export interface Refusal {
+  readonly job: Job
+  /** The job that is said to have the key. */
+  readonly owner: Job | undefined
+  /** The jobs that were pending before the operation, and those that it has added. */
+  readonly pending: readonly Job[]
 }
 
 /** The queue at a moment when nothing was about to happen. */
 export interface Observation {
+  readonly line: number
   readonly atMs: number
   readonly isPaused: boolean
   readonly workers: readonly Process[]
@@ -41,6 +59,7 @@ export interface Observation {
   readonly open: ReadonlyMap<Job, JobState<number>>
   /** The open jobs that a worker has claimed. Only read if there is a quota. */
   readonly claimed: readonly Job[]
+  readonly deadLetters: readonly Job[]
 }
 
 /** What the users of a queue did and saw. */
@@ -51,7 +70,14 @@ export interface History {
   /** The attempts of each call of the handler: one, or a batch. */
   readonly calls: Attempt[][]
   readonly observations: Observation[]
-  readonly listings: { readonly counts: JobCounts; readonly listed: readonly JobState<number>[] }[]
+  readonly listings: {
+    readonly atMs: number
+    readonly counts: JobCounts
+    readonly listed: readonly JobState<number>[]
+  }[]
+  readonly refusals: Refusal[]
+  /** The calls of `setConcurrency`. */
+  readonly resizes: { readonly process: Process; readonly line: number; readonly concurrency: number }[]
   /** The line of the trace from which `perKey.concurrency` may be higher by one. */
   limitRaised: number
   deadLetters: readonly Job[]
@@ -74,5 +100,15 @@ export const unitsBetween = (
       costOf(setup, job) * job.attempts.filter(({ startMs }) => fromMs < startMs && startMs <= toMs).length,
     0,
   )
+
+/** The concurrency of a worker at a line of the trace. */
+export const concurrencyAt = ({ setup, resizes }: History, process: Process, line: number): number =>
+  resizes.findLast((each) => each.process === process && each.line <= line)?.concurrency ??
+  setup.work.concurrency ??
+  1
+
+export function* pairs<Item>(items: readonly Item[]): Generator<[earlier: Item, later: Item]> {
+  for (const [at, later] of items.entries()) for (const earlier of items.slice(0, at)) yield [earlier, later]
+}
 
 export const resultOf = ({ number }: Job): string => `result ${number}`

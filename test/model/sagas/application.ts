@@ -22,7 +22,8 @@ const UNDO_RETRIED_FOR_MS = DAY_MS - 5 * 60_000
 export const sagas: Feature<Setup, Operation> = {
   setup,
   operation,
-  permanentRows: /^\+queue\/[^/]+\/(limits|gate)\b|^\+saga\/\w+\/in\/\/tasks\b|:ended\/job\/09\/0+\/ =/,
+  permanentRows:
+    /^\+queue\/[^/]+\/(limits|gate|consumer)\b|^\+saga\/\w+\/in\/\/tasks\b|:ended\/job\/09\/0+\/ =/,
   create: (world, drawn) => new SagasApplication(world, drawn),
 }
 

@@ -86,7 +86,17 @@ const leaf = fc.oneof(
     ),
     undo,
     options: options<Omit<JobsOptions, 'undo'>>(
-      { allSettled: [true], delayMs: [1_500], runAt: [0], expiresInMs: [800], key: ['a'], priority: [5] },
+      {
+        allSettled: [true],
+        delayMs: [1_500],
+        runAt: [0],
+        expiresInMs: [800],
+        key: ['a'],
+        priority: [5],
+        name: ['task'],
+        attempts: [1, 4],
+        backoffMs: [0, 3_000],
+      },
       4,
     ),
   }),

@@ -1,3 +1,4 @@
+import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
@@ -85,6 +86,19 @@ export const guarantees: Guarantees<History> = {
         yield `${name} was compensated`
   },
 
+  *'the jobs of a step have its name, attempts and backoffMs'({ actions, setup, world }) {
+    for (const action of actions) {
+      if (action.instruction.kind !== 'jobs') continue
+      const policy = policyOf(setup.queueWork, action.instruction.options)
+      yield* misinformed(action, policy, 'tasks')
+      // A repeated step adds new jobs.
+      for (const attempts of Map.groupBy(action.attempts, ({ told }) => told.id).values()) {
+        yield* repeatedLastAttempts({ ...action, attempts }, policy)
+        yield* earlyRetries(world, { ...action, attempts }, policy)
+      }
+    }
+  },
+
   *'a duplicate start runs nothing'({ runs }) {
     for (const { name, isDuplicate, actions } of runs)
       if (isDuplicate && actions.some(({ attempts }) => attempts.length > 0)) yield `${name} ran`
@@ -111,7 +125,8 @@ const accepted = ({ runs }: History): Run[] => runs.filter(({ isDuplicate }) => 
 function mayFail({ world, setup }: History, { instruction, behaviour, attempts }: Action): boolean {
   if (behaviour.quirk === 'returns too much' && !behaviour.confirms) return true
   if (instruction.kind === 'jobs' && instruction.options.expiresInMs && attempts.length === 0) return true
-  const policy = instruction.kind === 'jobs' ? setup.queueWork : instruction.options
+  const policy =
+    instruction.kind === 'jobs' ? policyOf(setup.queueWork, instruction.options) : instruction.options
   const isFinal = [failAtOnce, deadLetter, skip].some((each) => each === policy.onError)
   const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
   return failures + world.crashes.length >= (isFinal ? 1 : (policy.attempts ?? 5))

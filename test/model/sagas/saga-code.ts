@@ -66,12 +66,12 @@ export class SagaCode {
       compensation &&
       ((step: Step) => {
         if (result === undefined && actions[0]!.hasReturned) actions[0]!.isUndoneWithoutResult = true
-        return handle(world, this.#process, compensation, step.signal, () => this.#change(actions, step, -1))
+        return handle(world, this.#process, compensation, step, () => this.#change(actions, step, -1))
       })
     switch (instruction.kind) {
       case 'step': {
         const run = (step: Step) =>
-          handle(world, this.#process, actions[0]!, step.signal, () => this.#change(actions, step, 1))
+          handle(world, this.#process, actions[0]!, step, () => this.#change(actions, step, 1))
         result = await steps.step(name, run, { ...instruction.options, undo })
         actions[0]!.hasReturned = true
         return [result]

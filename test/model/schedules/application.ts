@@ -7,13 +7,13 @@ import type { Application, Feature } from '../harness/feature.ts'
 import { addEffect, handle, readEffects } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
-import { CRON, type Operation, operation, type Setup, setup } from './generator.ts'
-import { guarantees, type History, timedGuarantees } from './guarantees.ts'
+import { CRON, type Operation, operation, type Setup, setup, WORK_OPTIONS } from './generator.ts'
+import { guarantees, type History, jobGuarantees, timedGuarantees } from './guarantees.ts'
 
 export const schedules: Feature<Setup, Operation> = {
   setup,
   operation,
-  permanentRows: /^\+queue\/digests\/(limits|gate)\b/,
+  permanentRows: /^\+queue\/digests\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new SchedulesApplication(world, drawn),
 }
 
@@ -56,7 +56,7 @@ class SchedulesApplication implements Application<Operation> {
     const { inCode, unitMs } = this.#setup
     await this.#queueOf(process.dure).work(
       (job) => this.#run(process, this.#stored, Date.parse(job.id.split('/')[1]!), job),
-      { concurrency: 3, backoffMs: 100 },
+      WORK_OPTIONS,
     )
     if (inCode === undefined || this.#isRemoved) return
     const run = (claim: ScheduledRun) => this.#run(process, this.#inCode, Number(claim.dueAt), claim)
@@ -103,6 +103,7 @@ class SchedulesApplication implements Application<Operation> {
       verify(guarantees, history)
       if (this.#world.environment.isVirtual) verify(timedGuarantees, history)
     }
+    verify(jobGuarantees, this.#stored)
   }
 
   async cleanUp(): Promise<void> {
@@ -121,7 +122,7 @@ class SchedulesApplication implements Application<Operation> {
     const name = `${history.name} of ${this.#world.timeOf(dueMs)}`
     const work = history.runs.get(dueMs) ?? { name, behaviour: this.#setup.behaviour, attempts: [] }
     history.runs.set(dueMs, work)
-    return handle(this.#world, process, work, claim.signal, () =>
+    return handle(this.#world, process, work, claim, () =>
       process.dure.transact(async (tx) => {
         await addEffect(process.dure, tx, name)
         tx.confirm(claim)

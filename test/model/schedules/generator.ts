@@ -18,6 +18,9 @@ export const CRON: Readonly<Record<number, string>> = {
   [12 * HOUR_MS]: '0 */12 * * *',
 }
 
+/** The options of the workers that run the jobs of the stored schedule. */
+export const WORK_OPTIONS = { concurrency: 3, backoffMs: 100 } as const
+
 export const setup = record({
   /** Intervals are two or three of these. */
   unitMs: fc.constantFrom(2_000, 10_000, 4 * HOUR_MS),
@@ -32,6 +35,9 @@ export const setup = record({
     priority: [5],
     key: ['a'],
     expiresInMs: [3_000],
+    name: ['digest'],
+    attempts: [1, 3],
+    backoffMs: [0, 700],
   }),
   inCode: fc.option(
     options<ScheduleOptions>({

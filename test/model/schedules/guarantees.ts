@@ -1,7 +1,8 @@
+import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
-import type { Setup } from './generator.ts'
+import { type Setup, WORK_OPTIONS } from './generator.ts'
 
 /** The time that workers need to take over from one that has crashed, and to catch up. */
 const RECOVERY_MS = 30_000
@@ -38,6 +39,18 @@ export const guarantees: Guarantees<History> = {
     for (const attempt of attempts)
       if (isExclusive && runningAt(attempt, attempts, options.graceMs).length > 1)
         yield `${attempt.name} started beside another run`
+  },
+}
+
+/** Only a stored schedule adds jobs. */
+export const jobGuarantees: Guarantees<History> = {
+  *'the jobs of a schedule have its name, attempts and backoffMs'({ runs, options, world }) {
+    const policy = policyOf(WORK_OPTIONS, options)
+    for (const run of runs.values()) {
+      yield* misinformed(run, policy, 'digests')
+      yield* repeatedLastAttempts(run, policy)
+      yield* earlyRetries(world, run, policy)
+    }
   },
 }
 

@@ -41,7 +41,7 @@ class TopicsApplication implements Application<Operation> {
       await this.#topicOf(dure).subscribe(
         name,
         (event) =>
-          handle(this.#world, process, deliveries[event.data]!, event.signal, async (attempt) => {
+          handle(this.#world, process, deliveries[event.data]!, event, async (attempt) => {
             if (!confirms) return
             await dure.transact(async (tx) => {
               await addEffect(dure, tx, attempt.name)
@@ -60,10 +60,15 @@ class TopicsApplication implements Application<Operation> {
     }
     for (const { name, deliveries } of this.#groups) {
       for (const letter of await collect(this.#topic.deadLetters(name))) {
-        deliveries[letter.data]!.isReplayed = true
+        deliveries[letter.data]!.replays.push(this.#world.log(`${deliveries[letter.data]!.name} is replayed`))
         await letter.replay()
       }
     }
+  }
+
+  async dueWork(): Promise<string[]> {
+    // A member does not wait for the partitions of other members.
+    return this.#world.workers.length === 1 ? this.finish() : []
   }
 
   async finish(): Promise<string[]> {
@@ -75,7 +80,7 @@ class TopicsApplication implements Application<Operation> {
     for (const group of this.#groups) {
       for await (const { data } of this.#topic.deadLetters(group.name))
         group.deliveries[data]!.isDeadLetter = true
-      verify(guarantees, { ...group, effects, hasCrashed: this.#world.crashes.length > 0 })
+      verify(guarantees, { ...group, effects, world: this.#world })
     }
   }
 
@@ -101,7 +106,14 @@ class TopicsApplication implements Application<Operation> {
     if (!isDuplicate) this.#usedMs.set(idempotencyKey, Date.now())
     const key = this.#setup.topic.key?.(number)
     for (const { name, deliveries } of this.#groups)
-      deliveries.push({ name: `event ${number} in ${name}`, key, isDuplicate, behaviour, attempts: [] })
+      deliveries.push({
+        name: `event ${number} in ${name}`,
+        key,
+        isDuplicate,
+        behaviour,
+        attempts: [],
+        replays: [],
+      })
     const dure = this.#world.producers[producer]!
     if (isInTransaction) await dure.transact((tx) => this.#topicOf(dure).publish(number, { ...options, tx }))
     else if (number % 5 === 4) await this.#publishAndExit(number, options)

@@ -1,6 +1,13 @@
+import {
+  failsAtOnce,
+  misinformed,
+  probingLastAttempts,
+  repeatedLastAttempts,
+} from '../harness/attempt-rules.ts'
 import { deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
+import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
 
 /** One event in one consumer group. */
@@ -8,14 +15,15 @@ export interface Delivery extends Work {
   readonly key: string | undefined
   readonly isDuplicate: boolean
   isDeadLetter?: boolean
-  isReplayed?: boolean
+  /** The lines of the trace at which its dead letter was replayed. */
+  readonly replays: number[]
 }
 
 /** What one consumer group saw. */
 export type History = Setup['groups'][number] & {
   readonly deliveries: readonly Delivery[]
   readonly effects: ReadonlyMap<string, number>
-  readonly hasCrashed: boolean
+  readonly world: World
 }
 
 export const guarantees: Guarantees<History> = {
@@ -37,6 +45,33 @@ export const guarantees: Guarantees<History> = {
     }
   },
 
+  *'an event that runs out of attempts sees exactly one last attempt'({ deliveries, options, world }) {
+    for (const delivery of deliveries) {
+      const { name, replays, isDeadLetter } = delivery
+      yield* misinformed(delivery, options)
+      // A member that crashes has not stored its latest failures.
+      if (world.crashes.length > 0) continue
+      const rounds = Map.groupBy(
+        delivery.attempts,
+        ({ start }) => replays.filter((line) => line < start).length,
+      )
+      for (const [round, attempts] of rounds) {
+        yield* repeatedLastAttempts({ ...delivery, attempts }, options)
+        const hasRunOut = (round < replays.length || isDeadLetter) && !failsAtOnce(options)
+        if (hasRunOut && !attempts.at(-1)!.told.isLastAttempt)
+          yield `${name} is a dead letter without a last attempt`
+      }
+    }
+  },
+
+  *'an open circuit breaker holds back a last attempt until outageMs has passed'({
+    deliveries,
+    options,
+    world,
+  }) {
+    if (world.environment.isVirtual) yield* probingLastAttempts(world, deliveries, options)
+  },
+
   *'a member runs no more handlers than its concurrency, and a key runs one'({ deliveries, options }) {
     for (const { key, attempts } of deliveries) {
       for (const attempt of attempts) {
@@ -53,13 +88,13 @@ export const guarantees: Guarantees<History> = {
     }
   },
 
-  *'the events of a key are handled in order'({ deliveries, hasCrashed }) {
+  *'the events of a key are handled in order'({ deliveries, world }) {
     const latest = new Map<string, number>()
-    for (const { name, key, attempts, isReplayed } of deliveries) {
+    for (const { name, key, attempts, replays } of deliveries) {
       if (key === undefined || attempts.length === 0) continue
       if (attempts[0]!.start < (latest.get(key) ?? 0)) yield `${name} overtook an earlier event`
       // A crash or a replay delivers an event again after later ones.
-      latest.set(key, attempts.at(hasCrashed || isReplayed ? 0 : -1)!.start)
+      latest.set(key, attempts.at(world.crashes.length > 0 || replays.length > 0 ? 0 : -1)!.start)
     }
   },
 }

@@ -1,0 +1,68 @@
+import {
+  earlyRetries,
+  failsAtOnce,
+  fixedBackoffMs,
+  hasFailed,
+  misinformed,
+  policyOf,
+  probingLastAttempts,
+  repeatedLastAttempts,
+} from '../harness/attempt-rules.ts'
+import type { Attempt } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
+import { canNeverFit, type History } from './history.ts'
+
+/** The options that a job brings with it, and its last attempt. */
+export const attemptGuarantees: Guarantees<History> = {
+  *'a job keeps its own name and attempt limit'({ jobs, setup, observations }) {
+    for (const job of jobs) yield* misinformed(job, policyOf(setup.work, job.options), 'jobs')
+    for (const open of new Set(observations.map((each) => each.open)))
+      for (const [{ name, options }, state] of open)
+        if (state.name !== options.name) yield `${name} is listed with the name ${state.name}`
+  },
+
+  *'a job that runs out of attempts sees exactly one last attempt'({ jobs, setup, world, calls }) {
+    // When a batch is aborted because of one job, the others are requeued.
+    const isRebatched = (attempt: Attempt): boolean =>
+      attempt.abortMs < Infinity && calls.some((call) => call.length > 1 && call.includes(attempt))
+    for (const job of jobs) {
+      yield* repeatedLastAttempts(job, setup.work, isRebatched)
+      const hasRunOut = job.deadLettered && !failsAtOnce(setup.work) && !canNeverFit(setup, job)
+      // A crash between the claim and the handler uses up an attempt too.
+      const mayBeLost = world.crashes.some(
+        ({ atMs }) => atMs >= (job.attempts.at(-1)?.startMs ?? job.addedMs),
+      )
+      if (hasRunOut && !mayBeLost && !job.attempts.at(-1)?.told.isLastAttempt)
+        yield `${job.name} is a dead letter without a last attempt`
+    }
+  },
+}
+
+export const timedAttemptGuarantees: Guarantees<History> = {
+  *'a retry is due after the backoffMs of its job, or else of its worker'({
+    jobs,
+    setup,
+    world,
+    calls,
+    observations,
+  }) {
+    for (const job of jobs) {
+      const policy = policyOf(setup.work, job.options)
+      if (!job.isHurried) yield* earlyRetries(world, job, policy)
+      for (const { atMs, open } of observations) {
+        const { state, dueAtMs } = open.get(job) ?? {}
+        const failed = job.attempts.findLast(({ startMs }) => startMs <= atMs)
+        if (state !== 'delayed' || failed === undefined || !hasFailed(failed)) continue
+        // The failure of a job is stored when its batch ends.
+        const endMs = Math.max(...calls.find((call) => call.includes(failed))!.map((each) => each.endMs))
+        if (dueAtMs! > endMs + (fixedBackoffMs(policy) ?? Infinity) + world.skewMs + 1)
+          yield `${job.name} is due ${dueAtMs! - endMs} ms after its failure`
+      }
+    }
+  },
+
+  *'an open circuit breaker holds back a last attempt until outageMs has passed'({ jobs, setup, world }) {
+    // A job that waits for its batch or its units may have been claimed before the breaker opened.
+    if (!setup.batch && !setup.quota) yield* probingLastAttempts(world, jobs, setup.work)
+  },
+}
