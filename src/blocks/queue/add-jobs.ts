@@ -7,9 +7,9 @@ import { absent } from '../../ports/key-value/version.ts'
 import { countThatFits, withoutRepeats } from '../core/rows/commit-size.ts'
 import { commitsOf } from '../transaction/creations.ts'
 import { addDebounced } from './debounce.ts'
-import { findKeyOwner } from './handle/unique-keys.ts'
 import type { QueueRef } from './job-rows.ts'
 import type { NewJob } from './new-jobs.ts'
+import { findKeyOwner } from './unique-keys.ts'
 
 /** The jobs that were not added, each with the id of the job that has its key. */
 export type Duplicates = ReadonlyMap<NewJob, string>
@@ -126,9 +126,8 @@ export async function addJobsInSql(
 
 /**
  * Prepares an add inside a transaction, which only compares the row of the unique key. An expired job keeps that row until
- * its expiry is stored. Only jobs that can expire pay for this read.
+ * its expiry is stored.
  */
 export async function freeExpiredKey(ref: QueueRef, { stored }: NewJob): Promise<void> {
-  if (stored.uniqueKey !== undefined && stored.expiresAt !== undefined)
-    await findKeyOwner(ref, stored.uniqueKey)
+  if (stored.uniqueKey !== undefined) await findKeyOwner(ref, stored.uniqueKey)
 }

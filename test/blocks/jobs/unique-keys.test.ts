@@ -128,3 +128,26 @@ test('every kind of key may be as long as a file path', async () => {
   expect(await queue.result(path)).toBe(path)
   expect(await collect(queue.list({ key: path, state: 'done' }))).toHaveLength(6)
 })
+
+test('a transaction takes the unique key of an expired job, also for a job that cannot expire', async () => {
+  const { dure } = await start()
+  const queue = dure.queue<string>('syncs')
+  await queue.add('first', { uniqueKey: 'a', expiresInMs: 1_000 })
+  await dure.advance(2_000)
+  await dure.transact((tx) => tx.add(queue, 'second', { uniqueKey: 'a' }))
+  expect(await dure.enqueued(queue)).toEqual(['second'])
+})
+
+test('a replay takes the unique key of an expired job, and keeps it', async () => {
+  const { dure } = await start()
+  const queue = dure.queue<string>('syncs')
+  const worker = await queue.work(() => fail(), { attempts: 1 })
+  const failed = await queue.add('failed', { uniqueKey: 'a' })
+  await dure.advance(10)
+  await worker.close()
+  const expired = await queue.add('expired', { uniqueKey: 'a', expiresInMs: 1_000 })
+  await dure.advance(2_000)
+  expect(await queue.get(failed.id).retry()).toBe(true)
+  await expect(expired.result()).rejects.toMatchObject({ code: 'job-expired' })
+  expect(await queue.add('later', { uniqueKey: 'a' })).toMatchObject({ id: failed.id, isDuplicate: true })
+})

@@ -8,16 +8,18 @@ import type {
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
-import { findJob, isOfEarlierJob } from '../find-job.ts'
+import { isOfEarlierJob } from '../find-job.ts'
 import { displacedId, identityOf, nextMoment } from '../job-id.ts'
 import { enqueue, putLocator, putUnique } from '../job-moves.ts'
 import { rowKey } from '../job-rows.ts'
 import { refuseFilters } from '../refuse-filters.ts'
+import { findKeyOwner } from '../unique-keys.ts'
 import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
 
 /** Dead letters are read again in batches of this size, to bound the memory for their data. */
@@ -220,19 +222,14 @@ async function changeOf(
   if (debounce !== undefined) operations.push(putStarted(queue, debounce.key, { id, data }))
   if (uniqueKey !== undefined) {
     const take = putUnique(queue, uniqueKey, id)
-    const { value, version } = await store.get(take.key, call)
-    const owner = value && text(value)
+    const owner = await findKeyOwner({ context, queue }, uniqueKey, call)
     // If the owner is this job, another caller has replayed it, and the commit fails.
-    if (
-      owner !== undefined &&
-      owner !== id &&
-      (await findJob(context, queue, owner, call)).live !== undefined
-    )
+    if (owner !== undefined && owner !== id)
       return new DureError(
         'not-unique',
         `the dead letter ${id} was not replayed, because the pending job ${owner} has its unique key ${JSON.stringify(uniqueKey)}: replay it when that job has ended, or discard it`,
       )
-    comparisons.push({ key: take.key, version })
+    comparisons.push({ key: take.key, version: absent })
     operations.push(take)
   }
   const kept = { ...metadata, failedAt: undefined, details: undefined, trace: undefined }

@@ -1,8 +1,10 @@
-import { text } from '../../../foundation/bytes.ts'
-import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
-import { findJob } from '../find-job.ts'
-import { decodeJobOrError, isExpired, kindOf, type QueueRef, rowKey } from '../job-rows.ts'
-import { cancellationOf } from './end-job.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { withoutRepeats } from '../core/rows/commit-size.ts'
+import { findJob } from './find-job.ts'
+import { withdraw } from './job-moves.ts'
+import { completionOperations, expiredOutcome } from './job-outcome.ts'
+import { decodeJobOrError, isExpired, kindOf, type QueueRef, rowKey } from './job-rows.ts'
 
 /**
  * Returns the id of the pending job that has this unique key, or undefined if the key is free. It frees a key whose job
@@ -28,7 +30,11 @@ export async function findKeyOwner(
     if (kindOf(rows.live.key) === 'run') return id
     const job = decodeJobOrError(rows.live)
     if (job instanceof Error || !isExpired(job, runtime.clock.wallMs())) return id
-    const { comparisons, operations } = await cancellationOf(ref, rows, 'it expired', call)
-    await store.commit({ comparisons, operations }, call)
+    const ended = { ...job, progress: rows.checkpoint?.value, slot: undefined }
+    const operations = withoutRepeats([
+      ...completionOperations(ref, ended, expiredOutcome()),
+      ...withdraw(runtime, queue, job),
+    ])
+    await store.commit({ comparisons: [{ key: job.key, version: job.version }], operations }, call)
   }
 }
