@@ -10,11 +10,16 @@ import { addJobs } from './add-jobs.ts'
 import { decodeLetter, pagesOf } from './dead-letter/dead-letter-rows.ts'
 import { resolveDeadLetter, resolveInOrder } from './dead-letter/resolve-dead-letters.ts'
 import { findDeadLetter, findJob } from './find-job.ts'
-import type { JobOptions } from './job-options.ts'
+import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX, type JobOptions } from './job-options.ts'
+import { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
 import type { Queue } from './queue.ts'
 
-export { COUNT_MAX, JOB_NAME_CHARACTERS_MAX } from './job-options.ts'
-export { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
+/** The bounds of a job's options, which the HTTP API documents. */
+export const jobLimits = {
+  attemptsMax: COUNT_MAX,
+  nameCharactersMax: JOB_NAME_CHARACTERS_MAX,
+  keyCharactersMax: KEY_CHARACTERS_MAX,
+} as const
 
 /** Like `queue.addMany`, but each job has its own options. */
 export async function addEach(
@@ -54,7 +59,7 @@ export async function discardDeadLetter(
   id: string,
   options?: CallOptions,
 ): Promise<boolean> {
-  const row = await findDeadLetter(context, queue, id, options)
+  const row = await findDeadLetter(context, queue, storedKey(id), options)
   return row !== undefined && resolveDeadLetter(context, queue, row, 'discard', options)
 }
 
@@ -74,7 +79,7 @@ export async function replaySelected(
   { ids, key, name }: Selection,
   call: CallOptions,
 ): Promise<{ readonly replayed: Set<string>; readonly refused: Map<string, DureError> }> {
-  /** The ids under which dead letters were selected, which may be their displaced ids. */
+  /** The ids under which dead letters were selected, which may be displaced ids or long idempotency keys. */
   const selected = new Map<string, string>()
   const matches = (row: StoredRow): boolean => {
     const { metadata } = decodeLetter(row)
@@ -83,8 +88,8 @@ export async function replaySelected(
   async function* pages(): AsyncGenerator<StoredRow[]> {
     for (const id of new Set(ids)) {
       // `findJob` may scan the queue for an unknown id.
-      if ((await findDeadLetter(context, queue, id, call)) === undefined) continue
-      const { live, dead } = await findJob(context, queue, id, call)
+      if ((await findDeadLetter(context, queue, storedKey(id), call)) === undefined) continue
+      const { live, dead } = await findJob(context, queue, storedKey(id), call)
       if (live !== undefined || dead === undefined || !matches(dead)) continue
       selected.set(dead.version + text(dead.key), id)
       yield [dead]

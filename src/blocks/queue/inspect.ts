@@ -4,6 +4,7 @@ import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-va
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { countOverdueSchedules, type OverdueSchedules } from '../schedule/stored/overdue-schedules.ts'
 import { type KeyBacklogs, readKeyBacklogs } from './activity/key-backlogs.ts'
 import {
   type ActivitySummary,
@@ -16,10 +17,12 @@ import { awaitResult } from './handle/await-result.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { isResultPending, type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
-import { countJobs, type JobCounts } from './job-counts.ts'
+import { countDeadLetters, countJobs, type JobCounts } from './job-counts.ts'
 import { readJobData } from './job-data.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
+import { storedKey } from './keys/long-keys.ts'
 import { readQueues } from './read-queues.ts'
+import { scheduledQueue } from './scheduled-queue.ts'
 
 export type { ActivitySummary, Latency, PerKey }
 
@@ -38,6 +41,40 @@ export const countQueues = (
   readQueues(context.store, { ...options, after }, async (name, store) => ({
     name,
     ...(await countJobs({ ...context, store }, name, options)),
+  }))
+
+export const countQueue = async (
+  context: BlockContext,
+  name: string,
+  options?: ReadOptions,
+): Promise<QueueSummary> => ({
+  name,
+  ...(await countJobs(context, name, options)),
+})
+
+/** Counts only the dead letters of each queue, which is cheap however long its backlog is. */
+export const countFailedJobs = (
+  store: KeyValueStore,
+  options: ReadOptions,
+): AsyncGenerator<Pick<QueueSummary, 'name' | 'failed'>> =>
+  readQueues(store, options, async (name, own) => ({
+    name,
+    failed: await countDeadLetters(own, name, options),
+  }))
+
+/** Counts the overdue stored schedules of each queue. */
+export const checkStoredSchedules = (
+  context: BlockContext,
+  options: ReadOptions,
+): AsyncGenerator<OverdueSchedules & { readonly name: string }> =>
+  readQueues(context.store, options, async (name, store) => ({
+    name,
+    ...(await countOverdueSchedules(
+      store,
+      scheduledQueue(context, name),
+      context.runtime.clock.wallMs(),
+      options,
+    )),
   }))
 
 /** The names of all queues that have rows, which includes those that have only a worker. */
@@ -96,16 +133,17 @@ export const jobHandleOf = (context: BlockContext, queue: string, id: string): J
       ...readerOf(context, queue),
       awaitResult: (job, options) => awaitResult(readerOf(context, queue), job, options),
     },
-    id,
+    storedKey(id),
   )
 
 /** The state of a job, and whether it is a dead letter. Returns undefined if there is no such job. */
 export async function readJob(
   context: BlockContext,
   queue: string,
-  id: string,
+  givenId: string,
   options?: CallOptions,
 ): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
+  const id = storedKey(givenId)
   const rows = await findJob(context, queue, id, options, SCANNED_ROWS_MAX)
   const state = await stateOf(readerOf(context, queue), id, rows, options)
   // A client that saw `done` would stop polling, and take the missing result for the handler's.

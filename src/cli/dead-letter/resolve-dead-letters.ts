@@ -1,7 +1,7 @@
 import { Dure } from '../../app/dure.ts'
 import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-letters.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
-import { discardDeadLetter, replaySelected, storedKey } from '../../blocks/queue/admin.ts'
+import { discardDeadLetter, replaySelected } from '../../blocks/queue/admin.ts'
 import { internal } from '../../foundation/internal.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
@@ -20,7 +20,6 @@ export async function resolveDeadLetters(
   options: GlobalOptions & { readonly name?: string },
 ): Promise<void> {
   const call = { timeoutMs: options.timeoutMs }
-  const storedId = id === undefined ? undefined : storedKey(id)
   let count = 0
   let refusals = 0
   const refuse = ({ message }: Error): void => {
@@ -44,7 +43,7 @@ export async function resolveDeadLetters(
     if (id === undefined && name !== OUTBOX) count += await resolveJobs(undefined)
     let isListed = false
     for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
-      if (id !== undefined && ![id, storedId].includes(letter.id) && letter.key !== id) continue
+      if (id !== undefined && letter.id !== id && letter.key !== id) continue
       isListed = true
       if (options.name !== undefined && letter.name !== options.name) continue
       try {
@@ -54,8 +53,8 @@ export async function resolveDeadLetters(
         refuse(error as Error)
       }
     }
-    // `dure job list` shows a dead letter under another id if a later job has reused its own.
-    if (id && !isListed && name !== OUTBOX) count += await resolveJobs(storedId)
+    // A long idempotency key, and the displaced id that `dure job list` shows, differ from the stored id.
+    if (id && !isListed && name !== OUTBOX) count += await resolveJobs(id)
   })
   const isMissing = id !== undefined && count + refusals === 0
   if (isMissing || refusals > 0) context.exitCode = exitCodes.no

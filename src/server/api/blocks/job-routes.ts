@@ -1,12 +1,6 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import {
-  addEach,
-  discardDeadLetter,
-  KEY_CHARACTERS_MAX,
-  replaySelected,
-  storedKey,
-} from '../../../blocks/queue/admin.ts'
+import { addEach, discardDeadLetter, jobLimits, replaySelected } from '../../../blocks/queue/admin.ts'
 import { hasEnded } from '../../../blocks/queue/handle/job-state.ts'
 import { jobHandleOf, listJobPage, readJob, readPerKey } from '../../../blocks/queue/inspect.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -85,9 +79,7 @@ interface Change {
   readonly reason?: string | undefined
 }
 
-function changeJob(dure: Dure, change: Change, call: CallOptions): Promise<boolean> {
-  const { action, queue, reason } = change
-  const id = storedKey(change.id)
+function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: CallOptions): Promise<boolean> {
   switch (action) {
     case 'cancel':
       return jobHandleOf(contextOf(dure), queue, id).cancel(reason, call)
@@ -149,7 +141,7 @@ export const jobRoutes: readonly Route[] = [
     // Every field is optional, so a request that has lost its body would otherwise add a job without data.
     requiresBody: true,
     acceptsIdempotencyKey: true,
-    headers: idempotencyKeyHeader(BECOMES_ID, KEY_CHARACTERS_MAX),
+    headers: idempotencyKeyHeader(BECOMES_ID, jobLimits.keyCharactersMax),
     response: addedJob,
     async handle({ dure, params, body, call, idempotencyKey }) {
       const job = await dure
@@ -215,9 +207,7 @@ export const jobRoutes: readonly Route[] = [
     query: waitQuery,
     response: jobDetails,
     problems: [404],
-    async handle({ dure, params, query, call }) {
-      const { queue } = params
-      const id = storedKey(params.id)
+    async handle({ dure, params: { queue, id }, query, call }) {
       let job = await readJob(contextOf(dure), queue, id, call)
       if (job !== undefined && !hasEnded(job.state) && query.wait_ms) {
         await waitForEnd(jobHandleOf(contextOf(dure), queue, id), query.wait_ms, call.signal)
@@ -260,7 +250,7 @@ export const jobRoutes: readonly Route[] = [
         (await readPerKey(dure.store, queue, call))?.concurrency === 1
       const ordered = new Map<string, JobResult>()
       if (isOrdered) {
-        const ids = body.ids?.map((id) => storedKey(id))
+        const { ids } = body
         const { replayed, refused } = await replaySelected(contextOf(dure), queue, { ids, key, name }, call)
         for (const id of replayed) ordered.set(id, { id, changed: true })
         for (const [id, error] of refused) ordered.set(id, refusalOf(id, error))
@@ -268,10 +258,8 @@ export const jobRoutes: readonly Route[] = [
       // Pages are in the order of the ids, so an ordered replay cannot be split into pages.
       if (isOrdered && state)
         return { results: [...ordered.keys()].sort().map((id) => ordered.get(id)!), next: null }
-      const change = (id: string) => {
-        const result = ordered.get(storedKey(id))
-        return result ? { ...result, id } : changeOneOfMany(dure, { action, queue, id, reason }, call)
-      }
+      const change = (id: string) =>
+        ordered.get(id) ?? changeOneOfMany(dure, { action, queue, id, reason }, call)
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []

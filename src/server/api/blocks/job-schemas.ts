@@ -1,17 +1,19 @@
 import * as z from 'zod'
-import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX, KEY_CHARACTERS_MAX } from '../../../blocks/queue/admin.ts'
+import { jobLimits } from '../../../blocks/queue/admin.ts'
 import type { JobState } from '../../../blocks/queue/handle/job-state.ts'
 import type { AddOptions } from '../../../blocks/queue/queue-options.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { durationMs, errorDetails, identifier, pageOf } from '../schemas.ts'
 import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
 
-export const jobId = identifier('The id of the job, or its idempotency key.', KEY_CHARACTERS_MAX)
+const { attemptsMax, keyCharactersMax, nameCharactersMax } = jobLimits
+
+export const jobId = identifier('The id of the job, or its idempotency key.', keyCharactersMax)
 export const jobName = identifier(
   'The kind of the job, in a queue that has several. Workers receive it as `name`.',
-  JOB_NAME_CHARACTERS_MAX,
+  nameCharactersMax,
 )
-export const jobKey = z.string().min(1).max(KEY_CHARACTERS_MAX).meta({
+export const jobKey = z.string().min(1).max(keyCharactersMax).meta({
   description:
     "The key for round-robin and the per-key limits. The server does not have the queue's `key` function.",
 })
@@ -24,14 +26,14 @@ export const newJob = z.strictObject({
   attempts: z
     .int()
     .min(1)
-    .max(COUNT_MAX)
+    .max(attemptsMax)
     .optional()
     .meta({ description: "Maximum attempts. It replaces the worker's `attempts`." }),
   backoff_ms: durationMs("The delay before each retry. It replaces the worker's backoff.").optional(),
   key: jobKey.optional(),
   unique_key: identifier(
     'Adds no job while another with this key waits, runs or retries. Cannot be combined with an idempotency key or `debounce`.',
-    KEY_CHARACTERS_MAX,
+    keyCharactersMax,
   ).optional(),
   priority: z.int().min(-9).max(9).optional().meta({ description: 'Higher runs first (default 0).' }),
   delay_ms: durationMs('Delays the first attempt.').optional(),
@@ -41,7 +43,7 @@ export const newJob = z.strictObject({
   expires_in_ms: durationMs('Drops the job if it has not started this long after it became due.').optional(),
   debounce: z
     .strictObject({
-      key: z.string().min(1).max(KEY_CHARACTERS_MAX),
+      key: z.string().min(1).max(keyCharactersMax),
       delay_ms: z.number().min(0),
       delay_ms_max: z.number().min(0).optional(),
     })
@@ -57,7 +59,7 @@ export const BECOMES_ID =
  * header cannot identify one job among many.
  */
 export const newJobWithKey = newJob.extend({
-  idempotency_key: identifier(BECOMES_ID, KEY_CHARACTERS_MAX).optional(),
+  idempotency_key: identifier(BECOMES_ID, keyCharactersMax).optional(),
 })
 
 export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): Omit<AddOptions, keyof CallOptions> => ({
