@@ -50,9 +50,12 @@ test('a slow collector stops at the deadline and is reported, and the others are
     expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(2_100)
     expect(metrics.match(/^dure_collector_success.* 0$/gm)).toEqual([
       'dure_collector_success{collector="queues"} 0',
+      'dure_collector_success{collector="schedules"} 0',
     ])
     expect(metrics).toContain('dure_locks{')
-    expect(logger.warn.mock.calls).toEqual([[expect.anything(), expect.stringContaining('raise timeoutMs')]])
+    expect(logger.warn.mock.calls).toEqual(
+      Array(2).fill([expect.anything(), expect.stringContaining('raise timeoutMs')]),
+    )
   }))
 
 test('an aborted call rejects, and does not report an outage', () =>

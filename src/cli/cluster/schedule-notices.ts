@@ -1,8 +1,6 @@
 import type { BlockContext } from '../../blocks/core/block-context.ts'
-import { readQueues } from '../../blocks/queue/read-queues.ts'
-import { scheduledQueue } from '../../blocks/queue/scheduled-queue.ts'
+import { checkStoredSchedules } from '../../blocks/queue/inspect.ts'
 import { checkSchedules } from '../../blocks/schedule/inspect.ts'
-import { countOverdueSchedules } from '../../blocks/schedule/stored/overdue-schedules.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import type { Cell } from '../../terminal/table.ts'
@@ -21,12 +19,7 @@ export async function scheduleNotices(context: BlockContext, options: ReadOption
     if (hasFailed)
       lines.push(`the last run of the schedule ${name} failed: dure schedule list ${name} shows the error`)
   }
-  const nowMs = context.runtime.clock.wallMs()
-  const queues = readQueues(context.store, options, async (name, store) => ({
-    name,
-    ...(await countOverdueSchedules(store, scheduledQueue(context, name), nowMs, options)),
-  }))
-  for await (const { name, overdueMs } of queues) {
+  for await (const { name, overdueMs } of checkStoredSchedules(context, options)) {
     if (overdueMs >= OVERDUE_MS_MIN)
       lines.push(
         `a schedule of the queue ${name} is ${formatDuration(overdueMs)} overdue: start a worker of the queue`,

@@ -1,4 +1,4 @@
-import type { StoredRow } from './key-value-store.ts'
+import type { Version } from './version.ts'
 
 /** A key range whose rows `KeyValueStore.count` counts. */
 export interface CountedRange {
@@ -48,7 +48,11 @@ export interface RowCount {
   /** Undefined without `minimumOf`, or if no row matches. */
   readonly minimum: Uint8Array | undefined
   /** In key order. Empty without `listedBytes`. */
-  readonly rows: readonly StoredRow[]
+  readonly rows: readonly {
+    readonly key: Uint8Array
+    readonly value: Uint8Array
+    readonly version: Version
+  }[]
 }
 
 /** For each range, the result of each of its filters. */

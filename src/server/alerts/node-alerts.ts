@@ -1,5 +1,4 @@
-import { countDeadLetters } from '../../blocks/queue/job-counts.ts'
-import { readQueues } from '../../blocks/queue/read-queues.ts'
+import { countFailedJobs } from '../../blocks/queue/inspect.ts'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { blockMetrics, LOCAL_READ } from '../../metrics/block-metrics.ts'
@@ -115,11 +114,8 @@ export class NodeAlerts {
         this.#notify(`${where} has dead letters: see dure dead-letter list ${name}`)
     }
     try {
-      const queues = readQueues(this.#store, LOCAL_READ, async (name, store) => ({
-        name,
-        count: await countDeadLetters(store, name, LOCAL_READ),
-      }))
-      for await (const { name, count } of queues) note(`queue ${name}`, name, count)
+      for await (const { name, failed } of countFailedJobs(this.#store, LOCAL_READ))
+        note(`queue ${name}`, name, failed)
     } catch {
       // The node cannot read its store yet. The next poll compares with the last complete one.
       return

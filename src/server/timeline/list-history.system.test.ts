@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { sampleLists } from '../api/console/sample-lists.ts'
@@ -37,10 +38,17 @@ test('a list that needs too much reading is left out, and the others are kept', 
   expect(await missing()).toEqual([])
   for (let i = 0; i < 90; i++) await queue.add('x'.repeat(100_000))
   expect(await missing()).toEqual([])
-  // Simulate a store that ignores the `valueBytesMax` hint, so that counting jobs also reads all their data.
+  const dure = new Dure(store)
+  for (let i = 0; i < 90; i++) await dure.saga('trip', () => 1).start(undefined, { id: `${i}` })
+  expect(await missing()).toEqual([])
   const range = store.range.bind(store)
-  store.range = (keys, options) => range(keys, { ...options, valueBytesMax: undefined })
-  expect(await missing()).toEqual([['queues', null]])
+  store.range = async function* (keys, options) {
+    // Pad the rows of the sagas, which stays valid JSON, until their list exceeds the limit.
+    const isOfSagas = text(keys.from).startsWith('+saga')
+    for await (const row of range(keys, options))
+      yield isOfSagas ? { ...row, value: concatBytes([row.value, utf8(' '.repeat(100_000))]) } : row
+  }
+  expect(await missing()).toEqual([['sagas', null]])
 })
 
 test('dead letters and steps are kept within limits, and a saga in progress goes first', async () => {

@@ -3,7 +3,6 @@ import type { CountedRange, CountResult } from '../../../ports/key-value/count.t
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { RowCounter } from '../../../ports/key-value/row-counter.ts'
-import { validateRowCount } from '../../../ports/key-value/validate-row-count.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 
 type WireRange = Pick<CountedRange, 'filters'> & { readonly from: string; readonly to: string }
@@ -16,17 +15,14 @@ const bytesOf = (encoded: string): Uint8Array => Buffer.from(String(encoded), 'b
 export const encodeCountedRanges = (ranges: readonly CountedRange[]): string =>
   JSON.stringify(ranges.map(({ from, to, filters }) => ({ from: base64(from), to: base64(to), filters })))
 
-/** Throws `invalid` unless the string holds valid ranges. */
+/** Throws `invalid` unless the string holds a list of ranges. The caller must validate their filters. */
 export function decodeCountedRanges(json: string): CountedRange[] {
-  let ranges: CountedRange[]
   try {
     const found = JSON.parse(json) as readonly WireRange[]
-    ranges = found.map(({ from, to, filters }) => ({ from: bytesOf(from), to: bytesOf(to), filters }))
+    return found.map(({ from, to, filters }) => ({ from: bytesOf(from), to: bytesOf(to), filters }))
   } catch {
     return refuseArgument('the ranges of the count are malformed', 'send it with a Dure client')
   }
-  validateRowCount(ranges)
-  return ranges
 }
 
 /** Encodes the counts of a page as a row with the empty key, which no stored row has. It omits the listed rows. */

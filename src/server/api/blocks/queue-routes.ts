@@ -1,6 +1,10 @@
 import * as z from 'zod'
-import { countQueues, readPerKey } from '../../../blocks/queue/inspect.ts'
-import { countJobs, type JobCounts } from '../../../blocks/queue/job-counts.ts'
+import {
+  countQueue,
+  countQueues,
+  type QueueSummary as QueueCounts,
+  readPerKey,
+} from '../../../blocks/queue/inspect.ts'
 import { nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
 import { contextOf, snakeCased } from './conversions.ts'
@@ -27,8 +31,7 @@ export type QueueSummary = z.output<typeof queueSummary>
 export type QueuePage = z.output<typeof queuePage>
 export type QueueDetails = z.output<typeof queueDetails>
 
-const summaryOf = (name: string, { isPaused, ...counts }: JobCounts): QueueSummary => ({
-  name,
+const summaryOf = ({ isPaused, ...counts }: QueueCounts): QueueSummary => ({
   ...snakeCased(counts),
   paused: isPaused,
   is_lower_bound: false,
@@ -47,7 +50,7 @@ export const queueRoutes: readonly Route[] = [
     async handle({ dure, query, call }) {
       const queues = countQueues(contextOf(dure), call, query.cursor)
       const { items, next } = await takePage(queues, query.limit, ({ name }) => name)
-      return { items: items.map((queue) => summaryOf(queue.name, queue)), next }
+      return { items: items.map(summaryOf), next }
     },
   }),
   route({
@@ -60,9 +63,9 @@ export const queueRoutes: readonly Route[] = [
     params: queueParams,
     response: queueDetails,
     async handle({ dure, params: { queue }, call }) {
-      const counts = await countJobs(contextOf(dure), queue, call)
+      const counts = await countQueue(contextOf(dure), queue, call)
       const perKey = await readPerKey(dure.store, queue, call)
-      return { ...summaryOf(queue, counts), per_key: perKey && snakeCased(perKey) }
+      return { ...summaryOf(counts), per_key: perKey && snakeCased(perKey) }
     },
   }),
   route({

@@ -2,6 +2,7 @@ import { concatBytes } from '../../../../foundation/bytes.ts'
 import type { KeyRange, StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { RowCounter, valueBytesOf } from '../../../../ports/key-value/row-counter.ts'
 import { type RowExpiry, remainingTtl } from '../../../../ports/key-value/row-expiry.ts'
+import { validateRowCount } from '../../../../ports/key-value/validate-row-count.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
 import { decodeCountedRanges, subtotalRow } from '../../../wire/envelope/count-codec.ts'
@@ -76,6 +77,7 @@ function readPage(source: Table | FrozenTable, request: PagedRequest, logTimeMs:
 /** Counts only rows within the request's own bounds, because those are what its user was permitted to read. */
 function countRange(source: Table | FrozenTable, { from, to }: KeyRange, count: string): ReadPage {
   const ranges = decodeCountedRanges(count)
+  validateRowCount(ranges)
   const counter = new RowCounter(ranges)
   const valueBytesMax = valueBytesOf(ranges)
   const rows: StoredRow[] = []
