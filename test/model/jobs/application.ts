@@ -296,7 +296,12 @@ class JobsApplication implements Application<Operation> {
       .findLast(({ id, duplicateOf }) => id === added.id && !duplicateOf)
     job.id = added.id
     if (job.options.debounce) {
-      if (earlier) earlier.mergedInto = job
+      if (earlier) {
+        earlier.mergedInto = job
+        // Only the data is replaced.
+        const { name, attempts, backoffMs } = earlier.options
+        job.options = { ...job.options, name, attempts, backoffMs }
+      }
     } else if (added.isDuplicate) job.duplicateOf = earlier
     if (!added.isDuplicate) pending.push(job)
     else if (job.options.uniqueKey)

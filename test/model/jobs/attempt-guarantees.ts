@@ -49,9 +49,9 @@ export const timedAttemptGuarantees: Guarantees<History> = {
     for (const job of jobs) {
       const policy = policyOf(setup.work, job.options)
       if (!job.isHurried) yield* earlyRetries(world, job, policy)
-      for (const { atMs, open } of observations) {
+      for (const { line, open } of observations) {
         const { state, dueAtMs } = open.get(job) ?? {}
-        const failed = job.attempts.findLast(({ startMs }) => startMs <= atMs)
+        const failed = job.attempts.findLast(({ start }) => start <= line)
         if (state !== 'delayed' || failed === undefined || !hasFailed(failed)) continue
         // The failure of a job is stored when its batch ends.
         const endMs = Math.max(...calls.find((call) => call.includes(failed))!.map((each) => each.endMs))

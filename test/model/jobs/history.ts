@@ -9,7 +9,7 @@ import type { JobBehaviour, Setup } from './generator.ts'
 export interface Job extends Work {
   readonly number: number
   readonly behaviour: JobBehaviour
-  readonly options: JobOptions
+  options: JobOptions
   readonly key: string | undefined
   /** The line of the trace at which it was added. */
   readonly added: number

@@ -86,13 +86,19 @@ export const guarantees: Guarantees<History> = {
         yield `${name} was compensated`
   },
 
-  *'the jobs of a step have its name, attempts and backoffMs'({ actions, setup, world }) {
+  *'the jobs of a step have its name, attempts and backoffMs'({ runs, actions, setup, world }) {
     for (const action of actions) {
       if (action.instruction.kind !== 'jobs') continue
       const policy = policyOf(setup.queueWork, action.instruction.options)
       yield* misinformed(action, policy, 'tasks')
-      // A repeated step adds new jobs.
-      for (const attempts of Map.groupBy(action.attempts, ({ told }) => told.id).values()) {
+      // A step that an operator repeats adds its jobs again.
+      const { repetitions } = runs.find((run) => run.actions.includes(action))!
+      const mayRepeat = repetitions.length > 0 || (setup.parent.onError ?? setup.child.onError) !== undefined
+      let round = 0
+      const rounds = Map.groupBy(action.attempts, ({ told }) =>
+        mayRepeat && told.attempt === 1 ? ++round : round,
+      )
+      for (const attempts of rounds.values()) {
         yield* repeatedLastAttempts({ ...action, attempts }, policy)
         yield* earlyRetries(world, { ...action, attempts }, policy)
       }
