@@ -4,7 +4,8 @@ import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { isConfirmed, KEY_LOG, limitOf, SEQUENCE_LENGTH } from './job-process.ts'
+import { LAST_ATTEMPT_LOG } from './failing-jobs.ts'
+import { isConfirmed, KEY_LOG, limitOf, SEQUENCE_LENGTH, UNIQUE_LOG } from './job-process.ts'
 
 const ANOMALIES = [
   'lost-job',
@@ -17,6 +18,9 @@ const ANOMALIES = [
   'exceeded-limit',
   'overtaken-job',
   'starved-key',
+  'shared-unique-key',
+  'unique-key-left-taken',
+  'repeated-last-attempt',
 ] as const
 
 /**
@@ -28,8 +32,9 @@ const JOBS_AHEAD_MAX = 1
 type Report = (name: (typeof ANOMALIES)[number], explanation: string, call?: number) => void
 type Calls = ReturnType<typeof operationsOf>
 /**
- * The state read at the end of the run, by name. It has a log for each job and each concurrency key, the dead-lettered
- * jobs (`dead`), the jobs added with a state change (`changed`), and the number of unfinished jobs (`left`).
+ * The state read at the end of the run, by name. It has a log for each job and each key, the dead-lettered jobs (`dead`),
+ * the jobs added with a state change (`changed`), the number of unfinished jobs (`left`), and the versions of the rows of
+ * unique keys that remain (`taken`).
  */
 type FinalState = ReadonlyMap<string, readonly number[]>
 
@@ -37,7 +42,7 @@ type FinalState = ReadonlyMap<string, readonly number[]>
 export function checkJobs(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(ANOMALIES, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
-  const calls = operationsOf(history, ['add', 'change', 'once', 'sequence'])
+  const calls = operationsOf(history, ['add', 'change', 'once', 'sequence', 'unique'])
   const found = (drain?.answer ?? new Map()) as HistoryValue as FinalState
   const report: Report = (name, explanation, call) =>
     anomalies.add(name, () => ({ explanation, events: [call, drain?.call].filter((at) => at !== undefined) }))
@@ -51,6 +56,14 @@ export function checkJobs(history: RecordedHistory): CheckResult {
   if (drain !== undefined) checkCalls(calls, found, report)
   for (const [name, log] of jobLogs) checkJobLog(Number(name), log, dead, report)
   for (const [name, log] of keyLogs) checkKeyLog(name.slice(KEY_LOG.length), log, sequenced, report)
+  for (const [name, log] of found) {
+    if (name.startsWith(UNIQUE_LOG)) checkUniqueLog(name.slice(UNIQUE_LOG.length), log, report)
+    if (name.startsWith(LAST_ATTEMPT_LOG) && log.length > 1)
+      report(
+        'repeated-last-attempt',
+        `The failing job ${name.slice(LAST_ATTEMPT_LOG.length)} had ${log.length} last attempts, with the tokens ${log.join(', ')}.`,
+      )
+  }
   for (const { outcome, answer, call } of operationsOf(history, ['flood'])) {
     if (outcome === 'ok' && typeof answer === 'number' && answer > JOBS_AHEAD_MAX)
       report('starved-key', `In operation ${call}, a job waited for ${answer} jobs of one other key.`, call)
@@ -80,12 +93,16 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
     report('starved-job', `The workers stopped making progress with ${counted(left, 'job')} left.`)
     return
   }
+  const taken = found.get('taken')?.length ?? 0
+  if (taken > 0)
+    report('unique-key-left-taken', `All jobs have ended, but ${counted(taken, 'unique key')} stayed taken.`)
   for (const operation of calls) {
-    const { f, outcome, call } = operation
+    const { f, outcome, answer, call } = operation
+    const isAdded = outcome === 'ok' && (f !== 'unique' || answer === 'added')
     for (const job of jobsOf(operation)) {
       const log = found.get(`${job}`)
       const exists = log !== undefined || dead.has(job)
-      if (outcome === 'ok' && !dead.has(job) && !log?.some((entry) => entry < 0))
+      if (isAdded && !dead.has(job) && !log?.some((entry) => entry < 0))
         report(
           'lost-job',
           `Operation ${call} added job ${job}, which is neither done nor a dead letter.`,
@@ -93,6 +110,8 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
         )
       if (exists && !mayExist.has(job))
         report('failed-job', `Operation ${call} failed, but its job ${job} was started.`, call)
+      if (exists && answer === 'duplicate')
+        report('failed-job', `Operation ${call} reported a duplicate, but its job ${job} was started.`, call)
       if (f === 'change' && exists !== changed.has(job)) {
         const stored = exists ? `job ${job}` : 'change'
         report('torn-transaction', `The transaction of operation ${call} stored only the ${stored}.`, call)
@@ -119,6 +138,16 @@ function checkJobLog(job: number, log: readonly number[], dead: ReadonlySet<numb
     )
   else if (end < log.length - 1 || dead.has(job))
     report('begun-after-its-end', `${attempts}: a confirmed job must not be retried or dead-lettered.`)
+}
+
+/** A job is pending at least from its first entry in the log of its unique key to its last. */
+function checkUniqueLog(key: string, log: readonly number[], report: Report): void {
+  const at = log.findIndex((job, each) => each > 0 && job !== log[each - 1] && log.indexOf(job) < each)
+  if (at !== -1)
+    report(
+      'shared-unique-key',
+      `The jobs ${log[at]} and ${log[at - 1]} were both pending with the unique key "${key}".`,
+    )
 }
 
 /**

@@ -2,12 +2,14 @@ import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Job } from '../../../blocks/queue/job-handler.ts'
+import { partRange } from '../../../blocks/queue/job-rows.ts'
 import { Queue } from '../../../blocks/queue/queue.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
+import { FailingJobs } from './failing-jobs.ts'
 import { probeFairness } from './probe-fairness.ts'
 
 /** One job in this many never succeeds. */
@@ -41,6 +43,9 @@ const DELAY_MS_MAX = 500
 const TRANSACTION_MS = 2_000
 const TENANTS = 7
 const TENANT = 'tenant '
+const UNIQUE_KEYS = 2
+/** Jobs with a unique key are retried soon, so that a key passes through many jobs in one run. */
+const UNIQUE_BACKOFF_MS = 50
 
 /** The number of jobs that one `sequence` operation adds. They have consecutive values. */
 export const SEQUENCE_LENGTH = 3
@@ -66,6 +71,7 @@ const isHopeless = (value: number): boolean => value % HOPELESS_ONE_IN === 7
  */
 interface JobData {
   value: number
+  readonly uniqueKey?: string
 }
 
 const OVERWRITTEN = 1e9
@@ -76,11 +82,14 @@ const tenantOf = ({ value }: JobData): string | undefined =>
 
 /** The name prefix of each job key's log. */
 export const KEY_LOG = 'key '
+/** The name prefix of each unique key's log. */
+export const UNIQUE_LOG = 'unique '
 
 /**
- * A process that adds jobs, and runs three workers. Handlers write two kinds of logs for the checker. A job's log has
+ * A process that adds jobs, and runs four workers. Handlers write two kinds of logs for the checker. A job's log has
  * the fencing token of each attempt, and the negated token for each effect. A key's log has the slot's holder at the
- * start and at the end of each attempt, written only while the attempt still owns the job.
+ * start and at the end of each attempt, written only while the attempt still owns the job. So has the log of a
+ * unique key, whose holder is a job.
  */
 export class JobProcess {
   readonly #context: WorkerContext
@@ -89,6 +98,7 @@ export class JobProcess {
   readonly #queue: Queue<JobData, void>
   /** A queue whose jobs run one at a time for each key, and therefore in order. */
   readonly #ordered: Queue<JobData, void>
+  readonly failing: FailingJobs
   readonly #logs: Keyspace<readonly number[]>
   readonly #changed: Keyspace<boolean>
   readonly #workers: WorkerGroup
@@ -107,10 +117,12 @@ export class JobProcess {
     this.#ordered = new Queue(context, this.#session, `${place}ordered`, { perKey: { concurrency: 1 } })
     this.#logs = new Keyspace(store, `${place}stories`)
     this.#changed = new Keyspace(store, `${place}changed`)
+    this.failing = new FailingJobs(context, this.#session, place, this.#logs)
     this.#workers = new WorkerGroup(context.runtime, [
       () => this.#work(this.#queue, 7),
       () => this.#work(this.#queue, 1),
       () => this.#work(this.#ordered, 3),
+      () => this.failing.work(),
     ])
   }
 
@@ -150,6 +162,17 @@ export class JobProcess {
     await this.#ordered.addMany(all, { key: `client ${this.#context.worker}`, timeoutMs })
   }
 
+  /** Adds a job with one of a few unique keys. A transaction does not report whether it has added the job. */
+  async addUnique(value: number, timeoutMs: number): Promise<'added' | 'duplicate' | 'unreported'> {
+    const { random } = this.#context.runtime
+    const data = { value, uniqueKey: `${random.integer(1, UNIQUE_KEYS)}` }
+    const options = { uniqueKey: data.uniqueKey, backoffMs: UNIQUE_BACKOFF_MS }
+    if (random.next() < 0.7)
+      return (await this.#queue.add(data, { ...options, timeoutMs })).isDuplicate ? 'duplicate' : 'added'
+    await this.#transactions.run((tx) => tx.add(this.#queue, data, options), { timeoutMs })
+    return 'unreported'
+  }
+
   probeFairness(number: number, timeoutMs: number): Promise<number | undefined> {
     const queue = new Queue<null>(this.#context, this.#session, `${this.#place}flood-${number}`, {
       keepMs: 0,
@@ -177,6 +200,8 @@ export class JobProcess {
     isStalled: (left: number) => boolean,
   ): Promise<Map<string, readonly number[]>> {
     const queues = [this.#queue, this.#ordered]
+    // Read before the counts: if no job is left then, the job of each of these rows has ended.
+    const uniqueRows = await this.#uniqueRows(timeoutMs)
     const counts = await Promise.all(queues.map((queue) => queue.count({ timeoutMs })))
     const left = counts.reduce((sum, { waiting, delayed, running }) => sum + waiting + delayed + running, 0)
     // A job that is waiting for a retry is not stalled. In that case NaN is passed to the stall detector, which sees it
@@ -191,7 +216,16 @@ export class JobProcess {
     const dead: number[] = []
     for (const queue of queues)
       for await (const { data } of queue.deadLetters({ timeoutMs })) dead.push(data.value)
-    return found.set('changed', changed).set('dead', dead).set('left', [left])
+    const taken = (await this.#uniqueRows(timeoutMs)).filter((version) => uniqueRows.includes(version))
+    return found.set('changed', changed).set('dead', dead).set('left', [left]).set('taken', taken)
+  }
+
+  /** Returns the versions of the rows of unique keys. An add would repair a row that was left behind, and so hide it. */
+  async #uniqueRows(timeoutMs: number): Promise<number[]> {
+    const rows = this.#context.store.range(partRange(this.#queue.name, 'unique'), { timeoutMs })
+    const versions: number[] = []
+    for await (const { version } of rows) versions.push(version)
+    return versions
   }
 
   #work(queue: Queue<JobData, void>, concurrency: number): Promise<AsyncDisposable> {
@@ -208,12 +242,13 @@ export class JobProcess {
   async #handle(job: Job<JobData>): Promise<void> {
     const { runtime } = this.#context
     const { token, key } = job
-    const { value } = job.data
+    const { value, uniqueKey } = job.data
     job.data.value += OVERWRITTEN
     const log = (tx: Tx, entry: number) =>
       Promise.all([
         this.#append(tx, `${value}`, entry),
         key !== undefined && this.#append(tx, `${KEY_LOG}${key}`, slotHolderOf(key, value, token)),
+        uniqueKey !== undefined && this.#append(tx, `${UNIQUE_LOG}${uniqueKey}`, value),
       ])
     await this.#transactions.run((tx) => log(tx, token), { holding: job, timeoutMs: TRANSACTION_MS })
     if (isHopeless(value) || runtime.random.next() < FAILS_BEFORE) throw new Error('before the effect')
@@ -224,7 +259,10 @@ export class JobProcess {
         await log(tx, -token)
         if (isConfirmed(value)) tx.confirm(job)
       },
-      { timeoutMs: TRANSACTION_MS, ...(key !== undefined && !isConfirmed(value) && { holding: job }) },
+      {
+        timeoutMs: TRANSACTION_MS,
+        ...((key ?? uniqueKey) !== undefined && !isConfirmed(value) && { holding: job }),
+      },
     )
     if (runtime.random.next() < FAILS_AFTER) throw new Error('after the effect')
   }
