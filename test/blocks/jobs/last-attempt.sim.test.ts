@@ -113,3 +113,17 @@ test("jobs and events that an old worker's schema rejects wait for the new worke
   await dure.advance(10 * MINUTE)
   expect(handled).toHaveLength(40)
 })
+
+test('an open circuit breaker holds back the last attempts that a member inherits', async () => {
+  const { dure } = await start()
+  const topic = dure.topic<number>('items')
+  const old = await topic.subscribe('group', () => fail(), { attempts: 2, outageMs: 0, backoffMs: MINUTE })
+  for (const n of range(12)) await topic.publish(n)
+  await dure.advance(10)
+  await old.close()
+  await dure.advance(2 * MINUTE)
+  // The first five failures open the breaker of the new member.
+  await topic.subscribe('group', () => fail(), { attempts: 2 })
+  await dure.advance(MINUTE)
+  expect(await collect(topic.deadLetters('group'))).toHaveLength(5)
+})

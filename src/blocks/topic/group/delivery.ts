@@ -132,6 +132,9 @@ export class Delivery<Data> {
     // A replay may come from a scan of the group's rows that started before it was handled.
     const mayBeDone =
       this.#isFirstAttempt && (this.#isReplayed || slot.doneRows.mayBeInherited(this.#entry.event))
+    // The scheduler asks the circuit breaker only about the retries that it knows, so an inherited last attempt becomes one.
+    const isInheritedLast =
+      this.#isFirstAttempt && this.#attemptNumber > 0 && this.#attemptNumber + 1 >= this.#options.attempts
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
     if (this.#notBeforeMs !== undefined) {
@@ -139,6 +142,7 @@ export class Delivery<Data> {
       this.#notBeforeMs = undefined
       if (delayMs > 0) return delayMs
     }
+    if (isInheritedLast) return 0
     const missing = this.#entry.isUnloaded ? await this.#reload() : undefined
     if (slot.signal.aborted) return undefined
     if (missing !== undefined) return this.#missing(missing)
