@@ -148,3 +148,24 @@ test.each(['work', 'workMany'] as const)(
     expect(() => worker.setConcurrency(0)).toThrow('concurrency is 0: use an integer from 1 to 10000')
   },
 )
+
+test('a job that waits for its quota does not start above a lowered concurrency', async () => {
+  const { dure } = await start()
+  const queue = dure.queue<number>('tasks')
+  const started: number[] = []
+  const limiter = dure.limiter('api', { count: 2, perMs: 3_000 })
+  await queue.addMany(range(3))
+  const worker = await queue.work(
+    async ({ data }) => {
+      started.push(data)
+      await dure.sleep(10_000)
+    },
+    { concurrency: 5, limiter },
+  )
+  await dure.advance(100)
+  worker.setConcurrency(1)
+  await dure.advance(9_000)
+  expect(started).toEqual([0, 1])
+  await dure.advance(2_000)
+  expect(started).toEqual([0, 1, 2])
+})

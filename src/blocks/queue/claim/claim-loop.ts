@@ -155,6 +155,11 @@ export class ClaimLoop {
     return this.#occupants.size >= this.#concurrency
   }
 
+  /** Whether more jobs are claimed than a lowered concurrency allows. */
+  get isOverfull(): boolean {
+    return this.#occupants.size > this.#concurrency
+  }
+
   /** Changes the concurrency. Handlers that run above a lower limit continue. */
   setConcurrency(concurrency: number): void {
     this.#concurrency = concurrency

@@ -55,9 +55,12 @@ export class JobQuota<Data> {
     this.#loop = loop
     this.#running = running
     this.#marking = new BackgroundTask(context, { ...reporting, action: 'record that jobs wait' })
-    loop.closing.addEventListener('abort', () => {
-      for (const stop of this.#stops) stop()
-    })
+    loop.closing.addEventListener('abort', () => this.requeueWaiting())
+  }
+
+  /** Returns the jobs that have not been admitted yet to the queue. */
+  requeueWaiting(): void {
+    for (const stop of this.#stops) stop()
   }
 
   /** Waits until the job's cost is taken from the limiter, or the job must not start. Never rejects. */
