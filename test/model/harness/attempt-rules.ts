@@ -77,12 +77,14 @@ export function* earlyRetries(
  */
 export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Generator<string> {
   const { attempts: limit, outageMs = DEFAULT_OUTAGE_MS, onError } = worker
-  // These workers have no breaker, or report no failures to it. A recovered job starts without asking it.
-  if (limit === 1 || failsAtOnce(worker) || onError === snooze || world.crashes.length > 0) return
+  // These workers have no breaker, or report no failures to it.
+  if (limit === 1 || failsAtOnce(worker) || onError === snooze) return
   const byEnd = all.flatMap(({ attempts }) => attempts).sort((left, right) => left.end - right.end)
   for (const { name, attempts } of all) {
     const last = attempts.find(({ told }) => told.isLastAttempt)
     if (last === undefined || last === attempts[0] || !hasFailed(attempts[0]!)) continue
+    // A recovered job starts without asking the breaker.
+    if (world.crashes.some(({ line }) => attempts[0]!.start < line && line < last.start)) continue
     if (last.startMs >= attempts[0]!.endMs + outageMs - world.skewMs) continue
     const before = byEnd.filter(({ process, end }) => process === last.process && end < last.start)
     // A failure in the same millisecond may have come after the claim.

@@ -1,5 +1,5 @@
 import type { Dure } from '../../../src/app/dure.ts'
-import { decodeLive, hasEnded } from '../../../src/blocks/queue/handle/job-state.ts'
+import { decodeLive, hasEnded, type JobState } from '../../../src/blocks/queue/handle/job-state.ts'
 import type { Job as ClaimedJob, QueueWorker } from '../../../src/blocks/queue/job-handler.ts'
 import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import { partRange } from '../../../src/blocks/queue/job-rows.ts'
@@ -201,9 +201,12 @@ class JobsApplication implements Application<Operation> {
     const others = (await collect(this.#queue.list())).filter(({ key }) => key !== 'a')
     const { kept } = await this.#queue.purge({ key: 'a' })
     const left = (await collect(this.#queue.list())).filter(({ id }) => !kept.some((job) => job.id === id))
+    // A dead letter gets its own id back if the later job with that id is purged.
+    const isSame = (job: JobState, other: JobState): boolean =>
+      job.data === undefined ? job.id === other.id : job.data === other.data
     // On real time, a result may expire between the two lists.
     const hasLost =
-      this.#world.environment.isVirtual && others.some(({ id }) => !left.some((job) => job.id === id))
+      this.#world.environment.isVirtual && others.some((job) => !left.some((each) => isSame(job, each)))
     if (hasLost || left.some(({ key }) => key === 'a'))
       throw new Violation('a purge deletes the ended jobs of its key, and no others', JSON.stringify(left))
     await this.#queue.discardDeadLetters()

@@ -117,6 +117,14 @@ const jobKind = record({
   ),
 })
 
+/** Several of these look like an outage to the circuit breaker. */
+const failingKind: typeof jobKind = record({
+  options: options<Pick<AddOptions, 'attempts'>>({ attempts: [2, 3] }),
+  uniqueKey: fc.constant(undefined),
+  debounce: fc.constant(undefined),
+  behaviour: fc.constant({ failures: 6 }),
+})
+
 export const setup = record({
   /** Half of the adds are of this kind, so that jobs with the same rare options meet. */
   usual: jobKind,
@@ -132,7 +140,7 @@ export const operation = fc.oneof(
     producer,
     call: fc.constantFrom('add', 'add', 'addMany', 'addMany with functions', 'tx'),
     count: fc.constantFrom(1, 1, 1, 2, 2, 5, 14),
-    own: sometimes(jobKind, 2),
+    own: fc.oneof({ weight: 8, arbitrary: sometimes(jobKind, 2) }, failingKind),
   }),
   variant(4, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
   variant(2, 'retry', { job: reference }),
