@@ -13,6 +13,8 @@ import { type Process, type Release, World } from './world.ts'
 const OBSERVE_EVERY_MS = 500
 /** Longer than all the delays and retention periods that a scenario can add up. */
 const LONG_AFTER_MS = 100 * DAY_MS
+/** Longer than the recovery from a crash, and the delay of the next retry. */
+const RESTART_EVERY_MS = 120_000
 const REAL_FINISH_MS_MAX = 150_000
 
 export const show = (value: unknown): string =>
@@ -158,6 +160,9 @@ export class ScenarioRun {
     let unfinished: string[] = []
     for (const stepMs of this.#stepsOf(this.#environment.isVirtual ? LONG_AFTER_MS : REAL_FINISH_MS_MAX)) {
       await this.#advance(stepMs)
+      // There are few long steps, and jobs may crash their workers more often than that.
+      while (stepMs > RESTART_EVERY_MS && world.workers.some(({ state }) => state === 'gone'))
+        await this.#advance(RESTART_EVERY_MS)
       unfinished = (await this.#each((application) => application.finish())).flat()
       // A handler that was abandoned may still have its effect.
       if (unfinished.length === 0) return this.#advance(this.#environment.isVirtual ? HOUR_MS : 1_500)

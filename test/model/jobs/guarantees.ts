@@ -161,14 +161,19 @@ export const timedGuarantees: Guarantees<History> = {
             ({ atMs, claimed }) =>
               atMs <= knownMs || atMs >= startMs || claimed.includes(lower) || claimed.includes(job),
           )
+        // Workers get units in the order in which they began to wait, whatever their jobs are.
+        const waitsElsewhere = (startMs: number, process: Attempt['process']): boolean =>
+          process !== first.process &&
+          observations.findLast(({ atMs }) => atMs < startMs)?.claimed.includes(job) === true
         // In an ordered key, a retry keeps its place.
         const attempts =
           key !== undefined && setup.perKey.concurrency === 1 ? lower.attempts.slice(0, 1) : lower.attempts
         if (
           attempts.some(
-            ({ startMs }) =>
+            ({ startMs, process }) =>
               knownMs < startMs &&
               !waitsSince(startMs) &&
+              !waitsElsewhere(startMs, process) &&
               startMs < first.startMs - (setup.batch?.waitMs ?? 0),
           )
         )
