@@ -4,7 +4,7 @@ import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Schedule } from '../../../src/blocks/schedule/schedule.ts'
 import type { ScheduledRun } from '../../../src/blocks/schedule/scheduled-run.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { addEffect, handle, readEffects } from '../harness/handler.ts'
+import { addEffect, handle, readEffects, type Work } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { CRON, type Operation, operation, type Setup, setup, WORK_OPTIONS } from './generator.ts'
@@ -98,6 +98,12 @@ class SchedulesApplication implements Application<Operation> {
   }
 
   async check(): Promise<void> {
+    // A crash between the claim and the handler uses up the only attempt of a job, which is then logged as a dead letter.
+    if (this.#setup.stored.attempts === 1 && this.#world.crashes.length > 0)
+      for (const [, time] of this.#world.trace
+        .join('\n')
+        .matchAll(/job digest\/(\S+) .*has used its 1 attempt/g))
+        this.#workOf(this.#stored, Date.parse(time!))
     for (const history of [this.#stored, this.#inCode]) {
       history.effects = await readEffects(this.#world.observer)
       verify(guarantees, history)
@@ -118,13 +124,18 @@ class SchedulesApplication implements Application<Operation> {
     return this.#setup.isCron ? { cron: CRON[everyMs]! } : { everyMs }
   }
 
-  #run(process: Process, history: History, dueMs: number, claim: Job<number> | ScheduledRun): Promise<void> {
+  #workOf(history: History, dueMs: number): Work {
     const name = `${history.name} of ${this.#world.timeOf(dueMs)}`
     const work = history.runs.get(dueMs) ?? { name, behaviour: this.#setup.behaviour, attempts: [] }
     history.runs.set(dueMs, work)
+    return work
+  }
+
+  #run(process: Process, history: History, dueMs: number, claim: Job<number> | ScheduledRun): Promise<void> {
+    const work = this.#workOf(history, dueMs)
     return handle(this.#world, process, work, claim, () =>
       process.dure.transact(async (tx) => {
-        await addEffect(process.dure, tx, name)
+        await addEffect(process.dure, tx, work.name)
         tx.confirm(claim)
       }),
     )
