@@ -73,12 +73,12 @@ export function* earlyRetries(
 
 /**
  * Yields the last attempts that started within `outageMs` of their first failure, although the failures in their process
- * had opened its circuit breaker. `all` is the work of one queue or consumer group.
+ * had opened its circuit breaker for their name. `all` is the work of one queue or consumer group.
  */
 export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Generator<string> {
-  const { attempts: limit, outageMs = DEFAULT_OUTAGE_MS, onError } = worker
-  // These workers have no breaker, or report no failures to it.
-  if (limit === 1 || failsAtOnce(worker) || onError === snooze) return
+  const { outageMs = DEFAULT_OUTAGE_MS, onError } = worker
+  // These failures are not reported to the breaker.
+  if (failsAtOnce(worker) || onError === snooze) return
   const byEnd = all.flatMap(({ attempts }) => attempts).sort((left, right) => left.end - right.end)
   for (const { name, attempts } of all) {
     const last = attempts.find(({ told }) => told.isLastAttempt)
@@ -90,8 +90,10 @@ export function* probingLastAttempts(world: World, all: readonly Work[], worker:
     // A failure in the same millisecond may have come after the claim.
     const failed = before
       .slice(before.findLastIndex((each) => !hasFailed(each)) + 1)
-      .filter(({ endMs }) => endMs < last.startMs)
-    if (new Set(failed.slice(-BREAKER_WINDOW).map(({ told }) => told.id)).size >= BREAKER_JOBS)
-      yield `${name} had its last attempt in an outage`
+      .filter(({ endMs, told }) => endMs < last.startMs && told.name === last.told.name)
+    const ids = new Set(failed.slice(-BREAKER_WINDOW).map(({ told }) => told.id))
+    // The failures of a dead letter count only briefly.
+    for (const { told } of before) if (told.isLastAttempt) ids.delete(told.id)
+    if (ids.size >= BREAKER_JOBS) yield `${name} had its last attempt in an outage`
   }
 }
