@@ -3,6 +3,7 @@ import { CacheState } from '../blocks/cache/cache-state.ts'
 import { awaitIdle } from '../blocks/core/await-idle.ts'
 import { type BlockContext, pause } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
+import { isTransient } from '../blocks/core/classify-error.ts'
 import { logOf, monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/stream-writer.ts'
 import { TakeBatcher } from '../blocks/limiter/take-batcher.ts'
@@ -137,9 +138,15 @@ export class Components {
     const limitMs = timeoutMs ?? Number.POSITIVE_INFINITY
     const endMs = clock.monotonicMs() + limitMs
     // Stop claiming work before the time is up, so that the last handlers can finish.
-    await awaitIdle(this.context, limitMs - Math.min(CLOSE_TIMEOUT_MS, limitMs / 2))
+    const lastMs = Math.min(CLOSE_TIMEOUT_MS, limitMs / 2)
+    const isIdle = await awaitIdle(this.context, limitMs - lastMs)
+    // Work that is left over is normal, but a call that could not reach the store must not look successful.
+    const [check] = await Promise.allSettled(
+      isIdle ? [] : [this.context.store.cursor({ timeoutMs: CLOSE_TIMEOUT_MS })],
+    )
     const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
-    return this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs: leftMs })
+    await this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs: leftMs })
+    if (check?.status === 'rejected' && isTransient(check.reason)) throw check.reason
   }
 
   async #shutDown(options: { readonly timeoutMs: number } | undefined): Promise<void> {

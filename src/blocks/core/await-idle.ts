@@ -6,11 +6,18 @@ import { type IdleProbe, logOf, monitorOf } from './monitor.ts'
 
 const POLL_BACKOFF: Backoff = { firstMs: 5, maxMs: 250 }
 
+/** Records that due work was postponed only to poll for its predecessor, so that it does not count as delayed. */
+export function expectRecheck(context: BlockContext, atMs: number): void {
+  const monitor = monitorOf(context)
+  monitor.recheckAtMs = Math.max(monitor.recheckAtMs, Math.ceil(atMs))
+}
+
 /**
  * Waits until no worker of this client has work that is due or in flight, for at most `timeoutMs`. One worker may create
  * work for another that was just found idle, so all are probed again until none has made progress between two rounds.
+ * Returns false if the time ran out.
  */
-export async function awaitIdle(context: BlockContext, timeoutMs: number): Promise<void> {
+export async function awaitIdle(context: BlockContext, timeoutMs: number): Promise<boolean> {
   const { idleProbes } = monitorOf(context)
   const ended = new AbortController()
   const { signal } = ended
@@ -20,6 +27,7 @@ export async function awaitIdle(context: BlockContext, timeoutMs: number): Promi
   let before = new Map<IdleProbe, string | undefined>()
   for (;;) {
     const probes = [...idleProbes]
+    const startMs = context.runtime.clock.wallMs()
     const marks = await Promise.all(probes.map((probe) => pollUntilIdle(context, probe, signal)))
     if (signal.aborted) {
       for (const [at, { where }] of probes.entries()) {
@@ -27,10 +35,15 @@ export async function awaitIdle(context: BlockContext, timeoutMs: number): Promi
         const message = `${where}: close ran out of time before this worker was idle, and leaves the remaining work to the next one`
         logOf(context).warn({ event: 'close-not-idle', where }, message)
       }
-      return
+      return false
     }
     const isUnchanged = probes.every((probe, at) => before.get(probe) === marks[at])
-    if (isUnchanged && [...idleProbes].every((probe) => probes.includes(probe))) return timer?.cancel()
+    const { recheckAtMs } = monitorOf(context)
+    if (recheckAtMs > startMs) await pause(context.runtime, Math.max(1, recheckAtMs - startMs), signal)
+    else if (isUnchanged && [...idleProbes].every((probe) => probes.includes(probe))) {
+      timer?.cancel()
+      return true
+    }
     before = new Map(probes.map((probe, at) => [probe, marks[at]]))
   }
 }

@@ -17,6 +17,10 @@ const DISTINCT_FAILURES = 5
  * different jobs.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
+/** How long the failures of a dead letter count. A backlog of last attempts thus opens the breaker, and old failures do not. */
+const DEAD_LETTER_MS = 60_000
+/** Bounds the memory if every job has a name of its own. */
+const NAMES_MAX = 1_000
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 /** In a longer outage, the time between probes is this share of its duration so far. It also bounds the delay of the recovery. */
 const PROBE_SHARE = 0.2
@@ -28,6 +32,14 @@ export const HELD_BACK_CHECK_MS = 5_000
 export interface Retry extends AttemptCounts {
   /** Its own attempt limit, if it has one. */
   readonly attempts?: number | undefined
+  readonly name?: string | undefined
+}
+
+/** An open breaker, as one worker passes it to the next. */
+export interface Outage {
+  /** When it opened, in milliseconds since 1970. */
+  readonly sinceMs: number
+  readonly names: readonly string[]
 }
 
 /**
@@ -36,6 +48,8 @@ export interface Retry extends AttemptCounts {
  * delayed, because the failures may affect only one tenant. Only a success closes the breaker. A last attempt is
  * never a probe: it waits until the breaker closes or `outageMs` has passed.
  *
+ * Failures count separately for each job name, so that a broken kind of job does not hold back the others.
+ *
  * This breaker counts distinct failing jobs, whereas the breaker of service calls measures a failure rate. With a rate,
  * the retries of one poison job would open the breaker, and an outage of a quiet queue would not.
  */
@@ -43,14 +57,16 @@ export class CircuitBreaker {
   readonly #clock: Clock
   readonly #attempts: number
   readonly #outageMs: number
-  /** Ids of the jobs or events that failed most recently, the newest last. */
-  #failed: string[] = []
-  #isOpen = false
+  /** For each job name, the most recent failures, the newest last. */
+  readonly #failed = new Map<string, readonly { readonly id: string; readonly untilMs: number }[]>()
+  /** The job names for which the breaker is open. */
+  readonly #openFor = new Set<string>()
+  #hasSucceeded = false
   #openedAtMs = 0
   #probes = 0
   #probeAtMs = 0
 
-  /** The breaker is disabled if `outageMs` is 0, or if `attempts` is 1 (jobs are never retried). */
+  /** The breaker is disabled if `outageMs` is 0. */
   constructor(
     clock: Clock,
     {
@@ -60,11 +76,23 @@ export class CircuitBreaker {
   ) {
     this.#clock = clock
     this.#attempts = attempts
-    this.#outageMs = attempts === 1 ? 0 : outageMs
+    this.#outageMs = outageMs
   }
 
   get isOpen(): boolean {
-    return this.#isOpen
+    return this.#openFor.size > 0
+  }
+
+  get outage(): Outage | undefined {
+    const sinceMs = this.#clock.wallMs() - (this.#clock.monotonicMs() - this.#openedAtMs)
+    return this.isOpen ? { sinceMs, names: [...this.#openFor] } : undefined
+  }
+
+  /** Continues the outage that an earlier worker saw, beginning with a probe. */
+  resume({ sinceMs, names }: Outage): void {
+    if (this.#outageMs === 0 || this.#hasSucceeded) return
+    for (const name of names) this.#openFor.add(name)
+    this.#openedAtMs = this.#clock.monotonicMs() - (this.#clock.wallMs() - sinceMs)
   }
 
   /** The time until the open breaker lets the next probe (a trial retry) start; 0 if it may start now. */
@@ -73,19 +101,31 @@ export class CircuitBreaker {
   }
 
   succeeded(): void {
-    if (this.#failed.length > 0) this.#failed = []
-    this.#isOpen = false
+    this.#hasSucceeded = true
+    if (this.#failed.size > 0) this.#failed.clear()
+    if (this.isOpen) this.#openFor.clear()
   }
 
-  /** Records a failure. If `isOpen` is true afterwards, the failure is attributed to an outage. */
-  failed(id: string): void {
-    if (this.#outageMs === 0) return
-    this.#failed = [...this.#failed, id].slice(-WINDOW)
-    if (this.#isOpen || new Set(this.#failed).size < DISTINCT_FAILURES) return
-    this.#isOpen = true
-    this.#openedAtMs = this.#clock.monotonicMs()
-    this.#probes = 0
-    this.startProbe()
+  /**
+   * Records a failure, and returns whether it is attributed to an outage. After its last attempt, a job is no longer
+   * failing, and helps to open the breaker only briefly.
+   */
+  failed(id: string, isLast: boolean, name = ''): boolean {
+    if (this.#outageMs === 0) return false
+    const nowMs = this.#clock.monotonicMs()
+    const latest = { id, untilMs: isLast ? nowMs + DEAD_LETTER_MS : Number.POSITIVE_INFINITY }
+    const before = (this.#failed.get(name) ?? []).filter(({ untilMs }) => untilMs > nowMs)
+    const failed = [...before.map((each) => (each.id === id ? latest : each)), latest].slice(-WINDOW)
+    if (this.#failed.size === NAMES_MAX && !this.#failed.has(name)) this.#failed.clear()
+    this.#failed.set(name, failed)
+    if (new Set(failed.map((each) => each.id)).size < DISTINCT_FAILURES) return this.#openFor.has(name)
+    if (!this.isOpen) {
+      this.#openedAtMs = nowMs
+      this.#probes = 0
+      this.startProbe()
+    }
+    this.#openFor.add(name)
+    return true
   }
 
   /**
@@ -96,7 +136,7 @@ export class CircuitBreaker {
    */
   holdsBack(retry: Retry): boolean {
     const { counted, spared = 0, failedAt } = retry
-    if (!this.#isOpen || failedAt === undefined) return false
+    if (!this.#openFor.has(retry.name ?? '') || failedAt === undefined) return false
     if (counted + spared < 2 && this.canProbe(retry)) return false
     return this.#clock.wallMs() - failedAt < this.#outageMs
   }
@@ -111,8 +151,10 @@ export class CircuitBreaker {
    * that a job with one transient failure does not wait for those that never succeed. The jobs that failed most
    * recently come last, so that one new job does not get every probe.
    */
-  probeRank(id: string, attempts: number): number {
-    const recency = this.#failed.slice(1 - DISTINCT_FAILURES).lastIndexOf(id)
+  probeRank(id: string, attempts: number, name = ''): number {
+    const recency = (this.#failed.get(name) ?? [])
+      .slice(1 - DISTINCT_FAILURES)
+      .findLastIndex((each) => each.id === id)
     return recency === -1 ? attempts : Number.MAX_SAFE_INTEGER - DISTINCT_FAILURES + recency
   }
 

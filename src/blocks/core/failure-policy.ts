@@ -142,7 +142,11 @@ export class FailurePolicy<Item> {
    * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
    * whether the breaker is open.
    */
-  decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: () => boolean): FailureDecision {
+  decide(
+    requested: FailureAction,
+    counts: AttemptCounts,
+    recordFailure?: (isLast: boolean) => boolean,
+  ): FailureDecision {
     if (requested === 'fail' || requested === 'skip') return { action: requested, counts }
     if (requested !== 'retry' && 'snoozeMs' in requested) {
       const { counted, spared, failedAt } = counts
@@ -153,9 +157,10 @@ export class FailurePolicy<Item> {
         isSnoozed: true,
       }
     }
-    const isOutage = recordFailure?.() ?? false
+    const isLast = counts.counted >= this.attempts
+    const isOutage = this.attempts > 1 && recordFailure?.(isLast) === true
     // The handler knew that this was its last attempt, so it is not repeated even in an outage.
-    if (counts.counted >= this.attempts) return { action: 'fail', counts }
+    if (isLast) return { action: 'fail', counts }
     const next = this.#countFailure(counts, isOutage)
     const delayMs = requested === 'retry' ? this.#backoffMs(counts.counted) : requested.retryInMs
     return {

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../foundation/errors.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
 import { type IdleProbe, logOf, monitorOf } from './monitor.ts'
@@ -65,6 +66,11 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
   let stopping: Promise<void> | undefined
   let isReleased = false
   const close = async (options?: CloseOptions): Promise<void> => {
+    if ((options as { readonly whenIdle?: unknown } | undefined)?.whenIdle)
+      refuseArgument(
+        `${where}: a worker's close has no option whenIdle`,
+        'call dure.close({ whenIdle: true })',
+      )
     validateCloseOptions(options)
     if (probe !== undefined) idleProbes.delete(probe)
     stopping ??= shutdown.stop().finally(() => {

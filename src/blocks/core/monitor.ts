@@ -22,6 +22,8 @@ export class Monitor {
   /** The workers that `dure.close` shuts down. */
   readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
   readonly idleProbes = new Set<IdleProbe>()
+  /** The latest time at which work that is due, but waits for a predecessor, is looked at again. */
+  recheckAtMs = 0
   /** The `publish` calls in flight, for which `dure.close` waits. */
   readonly publishes = new Set<Promise<unknown>>()
 

@@ -12,6 +12,7 @@ import type {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { absent } from '../../ports/key-value/version.ts'
+import { expectRecheck } from '../core/await-idle.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { findJob } from './find-job.ts'
@@ -247,14 +248,17 @@ export async function readDueTimes(
 
 /** Returns when to look at a debounced job again, or undefined if it may start now. */
 export function postponedUntil(
+  context: BlockContext,
   { job, hasPredecessor }: DebouncedJob<StoredJob>,
-  nowMs: number,
 ): number | undefined {
+  const nowMs = context.runtime.clock.wallMs()
   const dueAt = job.debounce!.dueAt!
   if (dueAt > nowMs) return dueAt
   if (!hasPredecessor) return undefined
   const { min, max } = PREDECESSOR_POLL_MS
-  return nowMs + Math.min(Math.max((nowMs - Math.max(dueAt, job.addedAt)) / 10, min), max)
+  const atMs = nowMs + Math.min(Math.max((nowMs - Math.max(dueAt, job.addedAt)) / 10, min), max)
+  expectRecheck(context, atMs)
+  return atMs
 }
 
 /**
@@ -270,7 +274,7 @@ export async function startDebounced<Job extends StoredJob>(
   queue: string,
   claimed: Job,
 ): Promise<Job | number | undefined> {
-  const { store, runtime } = context
+  const { store } = context
   const keyOf = (row: 'next' | 'run' | 'dead'): Uint8Array => debounceKey(queue, claimed.debounce!.key, row)
   const claim = { key: claimed.key, version: claimed.version }
   for (let conflicts = 0; ; conflicts++) {
@@ -278,7 +282,7 @@ export async function startDebounced<Job extends StoredJob>(
     const { job, running, next, latest } = debounced
     if (latest === undefined) return job
     if (!job.debounce!.isStarted) {
-      const dueAt = postponedUntil(debounced, runtime.clock.wallMs())
+      const dueAt = postponedUntil(context, debounced)
       if (dueAt !== undefined) return dueAt
       const operations: Operation[] = [
         { kind: 'delete', key: keyOf('next') },

@@ -69,8 +69,8 @@ export interface WorkOptions<Data = unknown> {
   /**
    * How long the circuit breaker protects a job, counted from the job's first failure (default one hour). The breaker
    * opens when several different jobs fail in a row. While it is open, failures do not count toward `attempts`, and
-   * retries are delayed. A last attempt waits until the breaker closes or this time has passed. Setting this to 0, or
-   * `attempts` to 1, disables the breaker.
+   * retries are delayed. A last attempt waits until the breaker closes or this time has passed. Setting this to 0
+   * disables the breaker.
    */
   readonly outageMs?: number
   /** Rate limit in jobs per second, shared by all workers that set it. */

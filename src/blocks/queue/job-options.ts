@@ -59,8 +59,13 @@ export const jobNames: Names<JobOptions> = {
 
 /** Copies the options of a job out of those of a call, so that later changes by the caller have no effect. */
 export function jobOptionsOf(options: JobOptions): JobOptions {
-  const { name, attempts, backoffMs, delayMs, expiresInMs, priority, uniqueKey, idempotencyKey, key } =
-    options
+  const { delayMs, expiresInMs, priority, idempotencyKey, key } = options
+  // Programs pass on the options of other libraries, in which null and 0 attempts stand for the default.
+  const name = options.name ?? undefined
+  const backoffMs = options.backoffMs ?? undefined
+  const uniqueKey = options.uniqueKey ?? undefined
+  const own = options.attempts === Number.POSITIVE_INFINITY ? COUNT_MAX : options.attempts
+  const attempts = own === 0 || own === null ? undefined : own
   const runAt = options.runAt instanceof Date ? options.runAt.getTime() : options.runAt
   const debounce = options.debounce === undefined ? undefined : checkDebounce(options.debounce)
   const timing = { delayMs, runAt, expiresInMs, debounce }

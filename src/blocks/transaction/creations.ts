@@ -63,14 +63,19 @@ export class Creations implements WriteSet {
   async addTo(commit: Changes): Promise<void> {
     for (let i = 0; i < this.#creations.length; i++) {
       const { operations, comparison } = await (this.#checked[i] ?? this.#check(this.#creations[i]!))
-      const { always, optional } = await this.#creations[i]!
+      const { always, optional, operations: all } = await this.#creations[i]!
       if (always !== undefined) write(commit, always)
       if (comparison !== undefined) {
         // If the transaction creates several items with the same unique key, only the first takes effect.
         if (commit.comparisons.some(({ key }) => equalBytes(key, comparison.key))) continue
         commit.comparisons.push(comparison)
       }
-      for (const operation of operations) write(commit, operation)
+      // A job that this transaction confirms frees its unique key for its successor.
+      const freed = commit.operations.findIndex(
+        ({ kind, key }) => kind === 'delete' && comparison !== undefined && equalBytes(key, comparison.key),
+      )
+      if (freed !== -1) commit.operations.splice(freed, 1)
+      for (const operation of freed === -1 ? operations : all) write(commit, operation)
       if (optional !== undefined) commit.optional = [...(commit.optional ?? []), optional]
     }
   }

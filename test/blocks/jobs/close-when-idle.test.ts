@@ -158,3 +158,59 @@ test('close with whenIdle is refused in a handler, which it would wait for', () 
     await using _worker = await queue.work(() => dure.close({ whenIdle: true }), { attempts: 1 })
     await expect((await queue.add(1)).result()).rejects.toThrow('would wait for that handler')
   }))
+
+test('an outage uses up no attempts across the calls of a cron job', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const mails = start().dure.queue<number>('mails')
+    await mails.addMany(range(10))
+    for (const minute of range(21)) {
+      const { dure } = start({ logger: recordingLogger() })
+      await dure
+        .queue<number, unknown>('mails')
+        .work(() => minute < 20 && fail('SMTP is down'), { concurrency: 10 })
+      await dure.close({ whenIdle: true, timeoutMs: 50_000 })
+      await sleep(MINUTE)
+    }
+    expect(await mails.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
+  }))
+
+test('close with whenIdle runs all missed occurrences of a schedule that does not overlap', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const reports = dure.queue<null, unknown>('reports')
+    await reports.schedules.put('each', { everyMs: 5 * MINUTE }, null, { catchUp: 'all', overlap: 'skip' })
+    await sleep(HOUR)
+    let runs = 0
+    await reports.work(() => sleep(100).then(() => runs++))
+    await dure.close({ whenIdle: true })
+    expect(runs).toBe(12)
+  }))
+
+test('close with whenIdle runs a debounced job that waited for its predecessor', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const indexing = dure.queue<number>('indexing')
+    const add = (version: number) => indexing.add(version, { debounce: { key: 'a', delayMs: 10 } })
+    const ran: number[] = []
+    await add(1)
+    await sleep(100)
+    await indexing.work(
+      async ({ data }) => {
+        if (data === 1) await add(2).then(() => sleep(2_000))
+        ran.push(data)
+      },
+      { concurrency: 10 },
+    )
+    await dure.close({ whenIdle: true })
+    expect(ran).toEqual([1, 2])
+  }))
+
+test('the close of a worker refuses whenIdle', () =>
+  inVirtualTime(async ({ start }) => {
+    const worker = await start()
+      .dure.queue('mails')
+      .work(() => {})
+    await expect(worker.close({ whenIdle: true } as never)).rejects.toThrow(
+      'call dure.close({ whenIdle: true })',
+    )
+  }))

@@ -70,7 +70,7 @@ test('each option of addMany may be a function of the data', async () => {
     { name: 'same', priority: 2, state: 'waiting' },
     { name: 'same', priority: 3, key: 'tenant-true', data: 4 },
   ])
-  await expect(queue.addMany([1, 0], { attempts: (n) => n })).rejects.toThrow('attempts is 0')
+  await expect(queue.addMany([1, -1], { attempts: (n) => n })).rejects.toThrow('attempts is -1')
   expect(await dure.enqueued(queue)).toHaveLength(3)
 })
 
@@ -168,4 +168,14 @@ test('a job that waits for its quota does not start above a lowered concurrency'
   expect(started).toEqual([0, 1])
   await dure.advance(2_000)
   expect(started).toEqual([0, 1, 2])
+})
+
+test.for([0, null])('attempts of %s stand for those of the worker', async (attempts) => {
+  const { dure } = await start()
+  const queue = dure.queue<number>('mails')
+  let runs = 0
+  await queue.work(() => fail(`run ${++runs}`), { attempts: 2 })
+  await queue.add(1, { attempts } as never)
+  await dure.advance(60_000)
+  expect(runs).toBe(2)
 })

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
+import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import type { TestDure } from '../../../src/proof/test-dure/test-dure.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, range, start } from './helpers.ts'
@@ -127,3 +129,16 @@ test('an open circuit breaker holds back the last attempts that a member inherit
   await dure.advance(MINUTE)
   expect(await collect(topic.deadLetters('group'))).toHaveLength(5)
 })
+
+test('onError receives the data of a job whose last attempt crashed its worker', () =>
+  inVirtualTime(async ({ start, sleep, eventually }) => {
+    const crashing = start()
+    await crashing.dure.queue<string>('videos').work(() => sleep(HOUR), { attempts: 1 })
+    const videos = start({ logger: recordingLogger() }).dure.queue<string>('videos')
+    await videos.add('cats.mp4')
+    await sleep(1_000)
+    crashing.kill()
+    const seen: unknown[] = []
+    await videos.work(() => {}, { attempts: 1, onError: (_, job) => void seen.push([job.data, job.attempt]) })
+    await eventually(async () => seen, [['cats.mp4', 1]])
+  }))

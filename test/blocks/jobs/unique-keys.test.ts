@@ -151,3 +151,19 @@ test('a replay takes the unique key of an expired job, and keeps it', async () =
   await expect(expired.result()).rejects.toMatchObject({ code: 'job-expired' })
   expect(await queue.add('later', { uniqueKey: 'a' })).toMatchObject({ id: failed.id, isDuplicate: true })
 })
+
+test('a job can confirm itself and add its successor with the same unique key, in one transaction', async () => {
+  const { dure } = await start()
+  const sync = dure.queue<number>('sync')
+  const pages: number[] = []
+  await sync.work((job) =>
+    dure.transact((tx) => {
+      pages.push(job.data)
+      tx.confirm(job)
+      for (const _ of [1, 2]) if (job.data < 3) tx.add(sync, job.data + 1, { uniqueKey: 'project' })
+    }),
+  )
+  await sync.add(1, { uniqueKey: 'project' })
+  await dure.drain()
+  expect(pages).toEqual([1, 2, 3])
+})

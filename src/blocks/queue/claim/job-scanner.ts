@@ -251,7 +251,7 @@ export class JobScanner {
   }
 
   #probeRank(job: StoredJob): number {
-    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0))
+    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0), job.name)
   }
 
   #afterPriority(priority: number): Uint8Array {

@@ -25,8 +25,7 @@ export async function dismissalOf(ref: QueueRef, job: StoredJob): Promise<Requeu
   const { context, queue } = ref
   const { runtime } = context
   if (isExpired(job, runtime.clock.wallMs())) return { row: job, ...expiryOf(ref, job) }
-  const dueAt =
-    job.debounce && postponedUntil(await readDebounced(context, queue, job), runtime.clock.wallMs())
+  const dueAt = job.debounce && postponedUntil(context, await readDebounced(context, queue, job))
   return dueAt === undefined ? undefined : { row: job, operations: postpone(runtime, queue, job, dueAt) }
 }
 

@@ -155,7 +155,7 @@ async function* scanJobs<Data, Result>(
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
   const matches = (job: JobState): boolean =>
     (state === undefined || job.state === state) &&
-    (name === undefined || job.name === name) &&
+    (name === undefined || (job.name ?? queue) === name) &&
     (group === undefined || job.key === group)
   for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
     if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue

@@ -45,7 +45,7 @@ export class Unclaim extends Snooze {}
 export interface FailureRules extends QueueRef {
   readonly policy: Pick<FailurePolicy<never>, 'overriddenBy'>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
-  readonly recordFailure?: (id: string, error: unknown) => boolean
+  readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
   readonly onTrouble?: OnTrouble | undefined
 }
 
@@ -68,7 +68,11 @@ export function failureCompletion(
   const nowMs = runtime.clock.wallMs()
   const decision = policy
     .overriddenBy(claimed)
-    .decide(action, { ...claimed, counted: claimed.begun }, () => recordFailure?.(claimed.id, error) ?? false)
+    .decide(
+      action,
+      { ...claimed, counted: claimed.begun },
+      (isLast) => recordFailure?.(claimed, error, isLast) ?? false,
+    )
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
   const retry = (job: StoredJob, delayMs: number): Operation[] =>

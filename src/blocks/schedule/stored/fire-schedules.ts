@@ -2,6 +2,7 @@ import { groupBy } from '../../../foundation/collections/group-by.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
+import { expectRecheck } from '../../core/await-idle.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
@@ -91,6 +92,7 @@ export async function fireSchedules(firing: Firing, timers: readonly Comparison[
     const delayMs = error === undefined ? retryInMs : BROKEN_RETRY_MS
     const retry =
       delayMs === undefined ? undefined : { id, atMs: Math.ceil(runtime.clock.wallMs() + delayMs) }
+    if (retry !== undefined && error === undefined) expectRecheck(context, retry.atMs)
     return {
       comparisons: [...own, ...comparisons, ...(added === undefined ? [] : [added.unused!])],
       operations: [

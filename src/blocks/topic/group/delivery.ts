@@ -53,7 +53,7 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
    * Records a failed attempt, and returns whether the group's circuit breaker is open. An open breaker suggests an
    * outage, so the failure may not be this event's fault.
    */
-  readonly failed: (event: LogEvent, error: unknown) => boolean
+  readonly failed: (event: LogEvent, error: unknown, isLast: boolean) => boolean
   /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
   /** The member's running handlers, which a shutdown interrupts. */
@@ -400,7 +400,9 @@ export class Delivery<Data> {
   async #afterFailure(error: unknown, requested: FailureAction): Promise<number | undefined> {
     const slot = this.#slot
     const { failed } = this.#options
-    const decision = this.#policy.decide(requested, this.#counts, () => failed(this.#entry.event, error))
+    const decision = this.#policy.decide(requested, this.#counts, (isLast) =>
+      failed(this.#entry.event, error, isLast),
+    )
     this.#counts = decision.counts
     const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
     if (!isSnoozed) this.#firstError ||= errorText(error)

@@ -58,7 +58,8 @@ test('the group is degraded while its circuit breaker is open', () =>
     expect(await dure.health()).toMatchObject({ isHealthy: true, workers: [{ state: 'degraded' }] })
     expect(charge.mock.calls.length).toBeLessThan(270)
     charge.mockImplementation(() => {})
-    await sleep(7_000)
+    // After twenty minutes, probes are four minutes apart.
+    await sleep(300_000)
     expect(await orders.groups()).toMatchObject([{ events: 0, deadLetters: 0 }])
     expect(new Set(logger.events())).toEqual(new Set(['event-failed', 'resting', 'breaker-closed']))
   }))

@@ -104,7 +104,7 @@ export class GroupMember<Data> implements Closable {
       runs: new Set(),
       renewOwner: (slot) => this.#committer.renewOwner(slot),
       succeeded: () => this.#succeeded(),
-      failed: ({ id }, error) => this.#failed(id, error),
+      failed: ({ id }, error, isLast) => this.#failed(id, error, isLast),
     }
     this.#scheduler = new LaneScheduler(context.runtime, {
       concurrency,
@@ -375,10 +375,9 @@ export class GroupMember<Data> implements Closable {
   }
 
   /** Records a failed attempt, and returns whether the circuit breaker is open. */
-  #failed(id: string, error: unknown): boolean {
+  #failed(id: string, error: unknown, isLast: boolean): boolean {
     const wasOpen = this.#breaker.isOpen
-    this.#breaker.failed(id)
-    const { isOpen } = this.#breaker
+    const isOpen = this.#breaker.failed(id, isLast)
     if (isOpen) this.#health.membership.degrade(error)
     if (isOpen && !wasOpen) {
       const summary = 'the circuit breaker opened after consecutive failures, and holds back retries'

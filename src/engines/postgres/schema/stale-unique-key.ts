@@ -17,16 +17,29 @@ const JOB_KEYS = [
   ),
 ]
 
+/** Quotes in strings are escaped, so these patterns match only fields of a job's metadata, which precedes its data. */
+const METADATA = `encode(substring(job.value for position(${bytesSql('\n')} in job.value)), 'escape')`
+const IS_EXPIRED = `job.key <> ${keyOf('run', 'place')} and substring(${METADATA} from ',"expiresAt":([0-9.]+)')::numeric < added_ms`
+/** Renames the field, so that the expired job does not free the key of its successor when a worker ends it. */
+const WITHOUT_KEY = `overlay(job.value placing ',"formerKey":'::bytea from position(',"uniqueKey":'::bytea in job.value))`
+
 /**
  * A subquery of `add_job` for the request that deletes the row `absent_key` of a unique key, or null if that key is free or
- * its job is pending. A worker of 0.4 ends a job without freeing its key, and every later call would be a duplicate.
+ * its job is pending. A job that has expired keeps its rows until a worker finds it, and a worker of 0.4 ends a job without
+ * freeing its key. Every later call would be a duplicate.
  */
 export const freeStaleKeySql = (schema: string): string => `(
       select jsonb_build_object('ranges', '[]'::jsonb,
-        'compare', jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), holder.version)),
-        'operations', jsonb_build_array(jsonb_build_object('kind', 'delete', 'key', encode(absent_key, 'base64'))))
+        'compare', jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), holder.version)) || coalesce(jobs.comparisons, '[]'),
+        'operations', jsonb_build_array(jsonb_build_object('kind', 'delete', 'key', encode(absent_key, 'base64'))) || coalesce(jobs.puts, '[]'))
       from (select entry.value as id, entry.version from ${schema}.entry where entry.key = absent_key) as holder, lateral (
         select lpad((18 - ${numberInId(13, 1)})::text, 2, '0')::bytea || ${NUL}
           || (lpad(to_hex(${numberInId(1, 9)}), 12, '0') || lpad(to_hex(${numberInId(10, 3)}), 4, '0'))::bytea || ${NUL} || holder.id as place offset 0
-      ) as located
-      where not exists (select from ${schema}.entry where entry.key = any(array[${JOB_KEYS.join(', ')}]) offset 0))`
+      ) as located, lateral (
+        select bool_or(is_expired is not true) as is_pending,
+          jsonb_agg(jsonb_build_array(encode(job.key, 'base64'), job.version)) filter (where is_expired) as comparisons,
+          jsonb_agg(jsonb_build_object('kind', 'put', 'key', encode(job.key, 'base64'), 'value', encode(${WITHOUT_KEY}, 'base64')))
+            filter (where is_expired) as puts
+        from (select job.*, ${IS_EXPIRED} as is_expired from ${schema}.entry as job where job.key = any(array[${JOB_KEYS.join(', ')}]) offset 0) as job
+      ) as jobs
+      where jobs.is_pending is not true)`
