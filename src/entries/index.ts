@@ -124,6 +124,8 @@ export type {
 export type { BatchHandler, BatchOutcomes, WorkManyOptions } from '../blocks/queue/worker/batch-collector.ts'
 export type { ServiceParticipant } from '../blocks/reservation/address.ts'
 export type { ReserveOptions, Reserving } from '../blocks/reservation/reservations.ts'
+export type { ErrorClass } from '../blocks/saga/attempt/undo-on.ts'
+export type { ReplayProblem, ReplayReport } from '../blocks/saga/check-replay.ts'
 export type {
   ListSagasOptions,
   SagaState,

@@ -115,18 +115,25 @@ test.for([false, true])(
   },
 )
 
-const failing: Readonly<Record<string, Body>> = {
-  'an error after the wait, although a step was removed': (steps, embed) =>
+test('a run is compensated for an error after its wait, although a step was removed', async () => {
+  await using app = await suspended()
+  await app.deploy((steps, embed) =>
     embed()
       .then(() => steps.receive('approval'))
       .then(bug),
-  'an added step that fails': (steps, embed) => embed().then(() => steps.step('added', bug, { attempts: 2 })),
-}
-
-test.for(Object.keys(failing))('a run is compensated for %s', async (name) => {
-  await using app = await suspended()
-  await app.deploy(failing[name]!)
+  )
   await app.run.send('approval', 'no')
+  await app.dure.advance(MINUTE)
+  expect(app.calls).toEqual(['embed', 'undo'])
+})
+
+test('an added step that fails holds the run, which is compensated only if an operator accepts the change', async () => {
+  await using app = await suspended()
+  await app.deploy((steps, embed) => embed().then(() => steps.step('added', bug, { attempts: 2 })))
+  await app.run.send('approval', 'no')
+  await app.dure.advance(10 * MINUTE)
+  expect([(await app.run.state())?.state, ...app.calls]).toEqual(['stuck', 'embed'])
+  await app.run.retry({ acceptChanges: true })
   await app.dure.advance(MINUTE)
   expect(app.calls).toEqual(['embed', 'undo'])
 })

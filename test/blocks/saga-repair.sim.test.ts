@@ -247,7 +247,7 @@ test.for(['step', 'call', 'jobs'] as const)(
 )
 
 test.for([false, true])(
-  'a retried run need not call the steps of its catch block (replayEachStep: %s)',
+  'a run whose catch block ran a step is retried only with `from` (replayEachStep: %s)',
   async (replayEachStep) => {
     await using dure = await open()
     const parse = failsOnce()
@@ -265,7 +265,8 @@ test.for([false, true])(
     await saga.work({ replayEachStep })
     const run = await saga.start(null, { id: 'x' })
     await dure.advance(MINUTE)
-    expect(await run.retry()).toBe(true)
+    await expect(run.retry()).rejects.toThrow(/ran notify after that failure/)
+    expect(await run.retry({ from: 'notify' })).toBe(true)
     await dure.advance(MINUTE)
     expect(await run.state()).toMatchObject({ state: 'undone', error: 'rejected' })
   },
@@ -309,7 +310,7 @@ test('a cancellation in a transaction does not reach a later restart', async () 
   await dure.transact((tx) => run.cancel('too late', { tx }))
   await run.restart()
   await saga.work()
-  expect(await run.result()).toBe('s#1/x/a')
+  expect(await run.result()).toBe('s/x/a')
 })
 
 test.for([

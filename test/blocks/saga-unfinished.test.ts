@@ -15,7 +15,13 @@ async function started(body: (steps: Steps, dure: TestDure) => unknown) {
   const worker = await saga.work()
   const run = await saga.start(null, { id: 'x' })
   await dure.advance(1_000)
-  return { dure, logger, saga, worker, run, [Symbol.asyncDispose]: () => dure.close() }
+  let current = worker
+  /** Replaces the worker, so that a run which waits in its memory is replayed. */
+  const restartWorker = async () => {
+    await current.close()
+    current = await saga.work()
+  }
+  return { dure, logger, saga, worker, run, restartWorker, [Symbol.asyncDispose]: () => dure.close() }
 }
 
 test.for([
@@ -75,11 +81,11 @@ test.for(Object.keys(added))(
       await steps.sleep('wait', MINUTE)
     })
     isNew = true
+    await app.restartWorker()
     await app.dure.advance(2 * MINUTE)
     await app.run.cancel()
     await app.dure.advance(MINUTE)
     expect([(await app.run.state())?.state, refunds]).toEqual(['undone', 1])
-    expect(app.logger.events()).not.toContain('stuck')
   },
 )
 
@@ -93,8 +99,10 @@ test('a compensation replays the failure of an added step that the function has 
     if (release > 2) await steps.step('audit', bug)
     await steps.step('ship', () => {}, { undo: () => {} })
     await steps.sleep('wait', MINUTE)
+    await steps.receive('delivery')
   })
   release++
+  await app.restartWorker()
   await app.dure.advance(2 * MINUTE)
   release++
   await app.run.cancel()
@@ -104,26 +112,33 @@ test('a compensation replays the failure of an added step that the function has 
 
 test.for([
   ['another added step fails', false, ['invoice', 'ship by invoice']],
-  ['it rethrows', true, ['invoice', expect.stringContaining('ship')]],
-] as const)('the fallback of an added step is compensated if %s', async ([, rethrows, expected]) => {
-  const undone: string[] = []
-  let isNew = false
-  await using app = await started(async (steps) => {
-    let payment = 'card'
-    if (isNew) {
-      await steps.step('card', bug, { attempts: 1 }).catch(async (error) => {
-        payment = await steps.step('invoice', () => 'invoice', { undo: () => undone.push('invoice') })
-        if (rethrows) throw error
-      })
-      await steps.step('audit', bug, { attempts: 1 })
-    }
-    await steps.step('ship', () => {}, { undo: () => undone.push(`ship by ${payment}`) })
-    await steps.sleep('wait', MINUTE)
-  })
-  isNew = true
-  await app.dure.advance(2 * MINUTE)
-  expect([(await app.run.state())?.state, undone]).toEqual(['undone', expected])
-})
+  ['the fallback rethrows', true, ['invoice', expect.stringContaining('ship')]],
+] as const)(
+  'cancelling a run that is held because %s compensates the fallback of its added step',
+  async ([, rethrows, expected]) => {
+    const undone: string[] = []
+    let isNew = false
+    await using app = await started(async (steps) => {
+      let payment = 'card'
+      if (isNew) {
+        await steps.step('card', bug, { attempts: 1 }).catch(async (error) => {
+          payment = await steps.step('invoice', () => 'invoice', { undo: () => undone.push('invoice') })
+          if (rethrows) throw error
+        })
+        await steps.step('audit', bug, { attempts: 1 })
+      }
+      await steps.step('ship', () => {}, { undo: () => undone.push(`ship by ${payment}`) })
+      await steps.sleep('wait', MINUTE)
+    })
+    isNew = true
+    await app.restartWorker()
+    await app.dure.advance(2 * MINUTE)
+    expect([(await app.run.state())?.state, undone]).toEqual(['stuck', []])
+    await app.run.cancel()
+    await app.dure.advance(MINUTE)
+    expect([(await app.run.state())?.state, undone]).toEqual(['undone', expected])
+  },
+)
 
 async function withCoolingOff(steps: Steps, fees: number[]): Promise<void> {
   let fee = 0
@@ -141,6 +156,7 @@ test('a release that lacks one undo does not end a sleep early for the others', 
     await withCoolingOff(steps, fees)
   })
   isNew = true
+  await app.restartWorker()
   await app.run.cancel()
   await app.dure.advance(MINUTE)
   expect([(await app.run.state())?.state, fees]).toEqual(['stuck', [0]])
@@ -181,8 +197,9 @@ test('the losers of a race, including a shared deadline, are not logged', async 
       b: () => steps.receive('b'),
       c: () => steps.sleep('c', 5),
     })
-    await steps.sleep('replay', 5)
+    await steps.sleep('replay', 2 * MINUTE)
   })
+  await app.dure.advance(3 * MINUTE)
   expect([(await app.run.state())?.state, app.logger.events()]).toEqual(['done', []])
 })
 
@@ -194,6 +211,7 @@ test('a run waits for code that has the branch which won its race', async () => 
     return name === branch
   })
   branch = 'payment'
+  await app.restartWorker()
   await app.dure.advance(5 * MINUTE)
   expect(await app.run.state()).toMatchObject({ state: 'stuck', error: expect.stringContaining('"paid"') })
   branch = 'paid'
@@ -222,6 +240,7 @@ test.for([
     })[kind](),
   )
   kind = after
+  await app.restartWorker()
   await child(app.dure).work()
   await app.dure.queue('q').work(() => {})
   await app.run.send('wake')
@@ -237,6 +256,7 @@ test('an undo that was added after its step had ended is logged', async () => {
     await steps.sleep('wait', MINUTE)
   })
   options = { undo: bug }
+  await app.restartWorker()
   await app.dure.advance(MINUTE)
   expect(app.logger.events()).toEqual(['step-skipped'])
 })

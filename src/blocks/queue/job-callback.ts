@@ -5,7 +5,7 @@ import { errorText } from '../core/error-text.ts'
 import type { Participant } from '../transaction/participant.ts'
 import type { JobOptions } from './job-options.ts'
 import { decodeOutcome, RESULT_LOST_WITH_WORKER } from './job-outcome.ts'
-import { DATA_BYTES_MAX, rowKey } from './job-rows.ts'
+import { DATA_BYTES_MAX, type JobMetadata, rowKey } from './job-rows.ts'
 import type { NewJob } from './new-jobs.ts'
 
 // Job callbacks deliver the outcome of a job to the saga that added it. A job with a `callback` name leaves its outcome
@@ -22,12 +22,15 @@ const PAGE_ROWS = 120
  */
 const PAGE_BYTES = DATA_BYTES_MAX / 2
 
+/** What a job of `steps.jobs` stores for its saga. */
+export type ForSaga = Pick<JobMetadata, 'callback' | 'failOn'>
+
 /** The internal interface through which transactions and sagas use a queue. */
 export interface JobSource<Data = unknown> extends Participant<Data, JobOptions | undefined> {
   /**
    * Validates a job and builds its rows. `data` is read before this returns, so the caller may mutate it afterwards.
    */
-  create(data: Data, options: JobOptions, callback?: string): Promise<NewJob>
+  create(data: Data, options: JobOptions, forSaga?: ForSaga): Promise<NewJob>
   /**
    * Cancels a job. `queue` names the queue to which it was added, which may differ from this one after the
    * application's code has changed.

@@ -120,9 +120,9 @@ test('a release invalidates the journal that another worker has cached', () =>
     const calls: string[] = []
     const define = (dure: Dure, name: string) =>
       dure.saga('cached', async (steps, isBlocker: boolean) => {
-        if (isBlocker) return steps.step('block', () => sleep(3_000))
+        if (isBlocker) return steps.step('block', () => sleep(64_000))
         for (let i = 0; i < 10; i++) await steps.step(`s${i}`, () => i)
-        await steps.sleep('pause', 1_000)
+        await steps.sleep('pause', 62_000)
         await steps.step('once', () => void calls.push(name))
         return steps.step('last', () => (name === 'second' ? hang() : name))
       })
@@ -133,6 +133,7 @@ test('a release invalidates the journal that another worker has cached', () =>
     await first.start(true, { id: 'blocker' })
     const { dure } = start()
     await define(dure, 'second').work()
+    await sleep(61_000)
     await eventually(async () => calls, ['second'])
     await dure.close({ timeoutMs: 100 })
     expect(await run.result()).toBe('first')

@@ -25,7 +25,7 @@ async function deploy(
   return { run, state: async () => (await run.state())!.state }
 }
 
-test('a saga can still fail after a deploy has removed the step at which it waited', () =>
+test('a run whose current wait a deploy has removed is held, and can fail once an operator accepts the change', () =>
   inVirtualTime(async (processes) => {
     const { run, state } = await deploy(processes, async (steps, isNew) => {
       if (!isNew) await steps.sleep('cool', 5_000)
@@ -33,6 +33,8 @@ test('a saga can still fail after a deploy has removed the step at which it wait
     })
     await processes.sleep(10_000)
     await run.send('verdict', 'refused')
+    await processes.eventually(state, 'stuck')
+    await run.retry({ acceptChanges: true })
     await processes.eventually(state, 'undone')
   }))
 

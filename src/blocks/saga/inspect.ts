@@ -38,6 +38,7 @@ import {
   rowKey,
   type StepRecord,
   stepOf,
+  wakeAtOf,
 } from './storage/saga-rows.ts'
 import type { RunCall } from './storage/update-saga.ts'
 
@@ -57,11 +58,11 @@ export interface SagaSummary {
    * compensation is in progress, and `undone` that it has finished.
    */
   readonly state: Phase | 'waiting'
-  /** Set if the saga is stuck because its `onError` held it for a repair. */
+  /** Set if the saga is stuck because `undoOn` or `onError` held it after a failure. */
   readonly awaitsRepair?: true
   readonly startedAtMs: number
   readonly endedAtMs?: number
-  /** When a suspended saga resumes; undefined if it waits without a deadline. */
+  /** When a waiting saga resumes, or a stuck one is retried. Undefined if there is no such time. */
   readonly dueAtMs?: number
   /** The names of the steps that a suspended saga waits for. */
   readonly waitsFor: readonly string[]
@@ -417,7 +418,8 @@ export function summaryOf(
   { saga, id, run: record }: Omit<FoundRun, 'version'>,
 ): SagaSummary {
   const parent = record.owner ?? record.parent
-  const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck, group, generation } = record
+  const { version, phase, startedAt, endedAt, waitsFor = [], stuck, group, generation } = record
+  const dueAt = wakeAtOf(record)
   const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
   const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
@@ -432,7 +434,7 @@ export function summaryOf(
     ...(awaitsRepair(record) && { awaitsRepair: true }),
     startedAtMs: startedAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
-    ...(isWaiting && dueAt !== NEVER && { dueAtMs: dueAt }),
+    ...((isWaiting || phase === 'stuck') && dueAt !== NEVER && { dueAtMs: dueAt }),
     waitsFor: isWaiting ? waitsFor : [],
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),

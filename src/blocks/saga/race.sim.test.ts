@@ -31,7 +31,7 @@ async function resultOf(
     if (hasOutage) await first[Symbol.asyncDispose]()
     await Promise.all([sent, hasOutage && sleep(9_500)])
     await using _second = await saga.work({ replayEachStep })
-    result = await run.result({ waitMs: 60_000 })
+    result = await run.result({ waitMs: 150_000 })
   })
   return result
 }
@@ -213,7 +213,7 @@ test('a losing branch that awaits a promise is replayed as far as its last compe
       await steps.step('book', () => 1, { undo() {} })
       await steps.receive('never')
     })
-    await steps.sleep('suspended', 10_000)
+    await steps.sleep('suspended', 61_000)
     return name
   }
   expect(await resultOf(body, [[1_000, 'payment']], false)).toBe('late')

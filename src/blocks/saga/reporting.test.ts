@@ -44,7 +44,7 @@ test('a saga that fails is logged and reported, and keeps the stack and the caus
       errorDetails: { cause: original },
       steps: [{ errorDetails: original }],
     })
-    expect(logger.events()).toEqual(['step-retrying', 'step-failed', 'handler-error'])
+    expect(logger.events()).toEqual(['step-retrying', 'step-failed', 'handler-error', 'undo-on-missing'])
     expect(troubles).toMatchObject([{ kind: 'handler-error', where: 'saga trip/a' }])
   }))
 

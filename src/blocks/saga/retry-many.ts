@@ -23,6 +23,7 @@ const optionNames: Names<RetrySagasOptions> = {
   state: 'use stuck or undone',
   key: true,
   from: true,
+  acceptChanges: true,
   limit: true,
   ...callNames,
 }
@@ -34,7 +35,7 @@ export async function retryMany(
   options: RetrySagasOptions,
 ): Promise<number> {
   checkNames('the options of saga.retryMany', options, optionNames)
-  const { state, key, from, limit, signal, timeoutMs } = options
+  const { state, key, from, acceptChanges, limit, signal, timeoutMs } = options
   const call = { signal, timeoutMs }
   if (state !== 'stuck' && state !== 'undone')
     refuseArgument(`state is ${described(state)}`, 'use stuck or undone')
@@ -47,7 +48,7 @@ export async function retryMany(
   for await (const { id } of listSagas(context, saga, { state, key, ...call })) {
     try {
       const isResumed = await (state === 'stuck'
-        ? retrySaga(context, saga, id, { ...call, from })
+        ? retrySaga(context, saga, id, { ...call, from, acceptChanges })
         : restartSaga(context, saga, id, { ...call, isBulk: true }))
       if (isResumed && ++count === limit) break
     } catch (error) {

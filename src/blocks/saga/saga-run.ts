@@ -35,6 +35,8 @@ export interface SendOptions extends CallOptions, Partial<JoinOptions> {
 export interface RetrySagaOptions extends CallOptions {
   /** Compensates this step and those that began after it, and repeats them with new keys. */
   readonly from?: string | undefined
+  /** Lets changed code fail the run, end it or begin a new wait before it is back where the run had stopped. */
+  readonly acceptChanges?: boolean | undefined
 }
 
 const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, tx: true, ...callNames }
@@ -188,17 +190,20 @@ export class SagaRun<Result = unknown> {
    * Resumes a `stuck` saga after the cause has been fixed. A failed step gets new attempts with the same key. Returns
    * false if the saga is not stuck.
    *
-   * Errors: `invalid` if the saga has not started the step `from`, or is stuck in its compensation.
+   * Errors: `invalid` if the saga has not started the step `from`, or is stuck in its compensation. Without `from`, also
+   * if the function ran steps because of the failure, as in a `catch` block.
    */
   async retry(options: RetrySagaOptions = {}): Promise<boolean> {
-    checkNames('the options', options, { from: true, ...callNames }, withoutTx)
+    checkNames('the options', options, { from: true, acceptChanges: true, ...callNames }, withoutTx)
+    const { from, acceptChanges } = options
     return this.#withCall(options, (call) =>
-      retrySaga(this.#context, this.#saga, this.id, { ...call, from: options.from }),
+      retrySaga(this.#context, this.#saga, this.id, { ...call, from, acceptChanges }),
     )
   }
 
   /**
-   * Starts a compensated saga again, with its stored input and new step keys. Returns false if it is not `undone`.
+   * Starts a compensated saga again, with its stored input. Steps that were compensated get new keys, and the others keep
+   * theirs. Returns false if it is not `undone`.
    *
    * Errors: `invalid` for a child saga, which its parent repeats.
    */

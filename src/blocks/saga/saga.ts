@@ -19,13 +19,15 @@ import { DEFAULT_GRACE_MS } from '../core/handler-run.ts'
 import { resolvedId } from '../core/key-scope.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
-import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
+import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import { checkWorkLimits } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkKeyOptions, type KeyOptions, storeLimits } from '../queue/keys/key-limits.ts'
 import type { PurgeOptions } from '../queue/purge-jobs.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
+import { checkUndoOn, type ErrorClass } from './attempt/undo-on.ts'
+import { checkReplay, type ReplayReport } from './check-replay.ts'
 import type { SagaSummary } from './inspect.ts'
 import { type ListSagasOptions, listSagas } from './inspect.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './option-advice.ts'
@@ -35,7 +37,7 @@ import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 import { checkSagaId, endedQueueOf, identityOf, queueOf, readRun, rowKey } from './storage/saga-rows.ts'
-import type { OnSagaError, SagaDefinition } from './worker/saga-definition.ts'
+import type { OnSagaError, SagaCode, SagaDefinition } from './worker/saga-definition.ts'
 import { SagaWorker } from './worker/saga-worker.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
@@ -56,8 +58,14 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
   /** Retention of an ended saga, with its steps and its result (default 7 days). */
   readonly keepMs?: number
   /**
-   * Called with the error of a failed run. `undo`, the default, compensates the run. `stuck` holds it, with the results
-   * of its steps, for `run.retry` or `run.cancel`. A failed step arrives as `step-failed`, with a copy of its error as
+   * The classes of business errors, such as `[Declined, SoldOut]`. Such an error is not retried, and compensates the run
+   * unless the function catches it. Any other uncaught error holds the run, which then retries by itself. A child without
+   * `undoOn` and `onError` follows its parent. Otherwise, without them, every uncaught error compensates.
+   */
+  readonly undoOn?: readonly ErrorClass[] | undefined
+  /**
+   * Called with the error of a failed run. `undo` compensates the run. `stuck` holds it, with the results of its steps,
+   * for `run.retry` or `run.cancel`. Without an answer, `undoOn` decides. A failed step arrives as `step-failed`, with a copy of its error as
    * the `cause`.
    */
   readonly onError?: OnSagaError | undefined
@@ -68,6 +76,7 @@ const sagaOptionNames: Names<SagaOptions> = {
   schema: true,
   keepMs: true,
   onError: true,
+  undoOn: true,
   key: true,
   perKey: true,
 }
@@ -163,11 +172,8 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
   readonly name: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
-  readonly #body: (steps: Steps, input: Input) => Result | Promise<Result>
-  readonly #version: number
+  readonly #code: SagaCode
   readonly #keepMs: number
-  readonly #onError: OnSagaError | undefined
-  readonly #schema: StandardSchema<Input> | undefined
   readonly #type: SagaType
   readonly #workers = new Set<SagaWorker>()
 
@@ -189,6 +195,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       call: 'dure.saga',
       names: sagaOptionNames,
       foreign: foreignSagaOptions,
+      recent: ['undoOn'],
     })
     const { version = 1, keepMs = KEEP_MS, schema, onError } = options
     if (onError !== undefined && typeof onError !== 'function')
@@ -202,12 +209,17 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     this.name = name
     this.#context = context
     this.#session = session
-    this.#body = body
-    this.#version = version
     this.#keepMs = keepMs
-    this.#onError = onError
-    this.#schema = schema
     this.#type = { context, name, version, schema, keys: checkKeyOptions(options) }
+    this.#code = {
+      name,
+      version,
+      schema,
+      onError,
+      undoOn: options.undoOn === undefined ? undefined : checkUndoOn(options.undoOn),
+      body: (steps, input) => body(steps, input as Input),
+      encodeInput: (input) => encodeInput(this.#type, input),
+    }
   }
 
   /**
@@ -292,6 +304,21 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
   }
 
   /**
+   * Replays the unfinished runs of this version under this code, and lists those that it would hold, or in whose past it
+   * would run a step. It calls no handler, takes no lock and writes nothing. Run it before a deploy.
+   *
+   * ```ts
+   * const { checked, problems } = await order.checkReplay()
+   * ```
+   */
+  async checkReplay(options: CallOptions = {}): Promise<ReplayReport> {
+    checkOptionNames(this.#context, options, { call: 'saga.checkReplay', names: callNames })
+    const call = { signal: options.signal, timeoutMs: options.timeoutMs }
+    validateCallOptions(call)
+    return checkReplay(this.#context, this.#code, call)
+  }
+
+  /**
    * Starts a worker that runs the sagas of this version, including those that other processes left unfinished. The
    * worker's `close` waits for running steps. After the `timeoutMs` given to `close`, the steps are aborted and their
    * sagas are released to other workers; this does not count as an attempt.
@@ -307,7 +334,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     const options = { ...provided }
     checkOnTrouble(options.onTrouble)
     if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
-    const queues = [queueOf(this.name, this.#version), endedQueueOf(this.name)]
+    const queues = [queueOf(this.name, this.#code.version), endedQueueOf(this.name)]
     await checkWriteAccess(this.#context, [
       rowKey(this.name, 'run'),
       ...queues.map((queue) => queueKey(queue, 'end')),
@@ -328,7 +355,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
       // at the application's request.
       workInBackground: (concurrency, keepMsOf) => {
-        const worker = this.#startWorker({ concurrency }, keepMsOf)
+        const worker = this.#startWorker({ concurrency }, { keepMsOf })
         return { [Symbol.asyncDispose]: () => worker.stop() }
       },
     }
@@ -341,22 +368,18 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       onTrouble,
       replayEachStep = false,
     }: SagaWorkOptions,
-    keepMsOf?: SagaDefinition['keepMsOf'],
+    background?: Pick<SagaDefinition, 'keepMsOf'>,
   ): SagaWorker {
     checkWorkLimits({ concurrency })
     const definition: SagaDefinition = {
-      name: this.name,
-      version: this.#version,
+      ...this.#code,
+      isInternal: background !== undefined,
       keepMs: this.#keepMs,
-      keepMsOf,
-      onError: this.#onError,
+      keepMsOf: background?.keepMsOf,
       concurrency,
       perKey: this.#type.keys.perKey,
       replaysEachStep: replayEachStep,
       graceMs,
-      schema: this.#schema,
-      body: (steps, input) => this.#body(steps, input as Input),
-      encodeInput: (input) => encodeInput(this.#type, input),
       onTrouble,
     }
     const worker = detached(() => new SagaWorker(this.#context, this.#session, definition))

@@ -52,6 +52,7 @@ interface NewSaga {
   readonly input: unknown
   readonly key?: string | undefined
   readonly parent?: Parent
+  readonly undoOn?: readonly string[] | undefined
 }
 
 /** The contents of the commit that starts a saga. */
@@ -68,7 +69,7 @@ export interface SagaStart extends Creation {
 
 export async function newSaga(
   { context, name, version, schema, keys }: SagaType,
-  { id: givenId, input, key: explicitKey, parent }: NewSaga,
+  { id: givenId, input, key: explicitKey, parent, undoOn }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(givenId)
   const moment = nextMoment(context.runtime)
@@ -96,6 +97,7 @@ export async function newSaga(
     dueAt: startedAt,
     ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
     ...(parent && { parent, owner: parent }),
+    ...(undoOn && { undoOn }),
     ...(trace && { trace }),
   }
   return startOf(name, id, run, encoded)

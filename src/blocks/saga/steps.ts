@@ -176,4 +176,13 @@ export interface Steps {
    * Errors: `invalid` for an input that `start` would refuse, and inside a step, a race or a lock.
    */
   continueAsNew(input?: unknown): Promise<never>
+  /**
+   * Guards a change of the function. Returns false where a run had passed this point before the change was deployed, and
+   * true otherwise. Each replay gets the same answer.
+   *
+   * ```ts
+   * if (await steps.patched('stock check')) await steps.step('check stock', checkStock)
+   * ```
+   */
+  patched(name: string): Promise<boolean>
 }

@@ -176,14 +176,14 @@ test.for([false, true])(
           const first = await steps.step('inner', () => ++calls, { undo() {} })
           return [first, await steps.step('second', failsOnce), failsOnce(step)]
         })
-        await steps.sleep('pause', 1_500)
+        await steps.sleep('pause', 90_000)
         if (fails) throw new Error('no flight')
         return result
       })
       await using _working = await saga.work({ replayEachStep })
-      expect(await (await saga.start(false, { id: 'a' })).result({ waitMs: 10_000 })).toEqual([1, 2, 2])
+      expect(await (await saga.start(false, { id: 'a' })).result({ waitMs: 100_000 })).toEqual([1, 2, 2])
       expect(logger.events().filter((event) => event === 'nested-step')).toHaveLength(1)
-      await expect((await saga.start(true, { id: 'b' })).result({ waitMs: 10_000 })).rejects.toThrow(
+      await expect((await saga.start(true, { id: 'b' })).result({ waitMs: 100_000 })).rejects.toThrow(
         /stuck \(the step inner is nested inside the step outer/,
       )
     }),

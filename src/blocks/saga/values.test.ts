@@ -58,7 +58,7 @@ test('mutating inputs, results and messages changes no outcome', () =>
             seen.push(
               mutate((await steps.race('race', { only: () => steps.step('raced', returning) })).value),
             )
-            await steps.sleep('replay', 100)
+            await steps.sleep('replay', 61_000)
             return seen
           },
           options,
@@ -91,7 +91,7 @@ test('a schema brings a Date back, and without one the step and the field are na
       const refused = await steps
         .step('refused', () => -1, { schema: z.number().positive() })
         .catch((error) => error.code)
-      await steps.sleep('replay', 100)
+      await steps.sleep('replay', 61_000)
       return [typed.nights[0]!.at.getTime(), typeof plain.nights[0]!.at, refused]
     })
     await using _working = await saga.work()

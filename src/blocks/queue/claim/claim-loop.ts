@@ -171,6 +171,13 @@ export class ClaimLoop {
     return (this.#concurrency + (this.#options.batches?.waitMs ? 1 : 0)) * this.#slotsPerCall
   }
 
+  /** Waits for a free slot, ahead of the next claim, and returns the function that frees it. A closed loop has no limit. */
+  async acquireSlot(): Promise<() => void> {
+    while (this.#slots.free === 0 && !this.closing.aborted) await this.#slots.changed()
+    this.#slots.acquire(1)
+    return this.#slots.releaser()
+  }
+
   /** Claims no further jobs until the result is disposed. */
   hold(): Disposable {
     this.#holds++

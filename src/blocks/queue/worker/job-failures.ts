@@ -3,6 +3,7 @@ import type { Trouble } from '../../../foundation/trouble.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { FailureAction, FailurePolicy } from '../../core/failure-policy.ts'
+import { listedClassOf, withCauses } from '../../core/listed-class.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { Completion } from '../claim/job-completer.ts'
@@ -60,7 +61,15 @@ export function failureCompletion(
   requested: FailureAction,
 ): Completion {
   const isExhausted = error instanceof AttemptsUsed
-  const action = isExhausted && requested !== 'skip' ? 'fail' : requested
+  const { failOn } = found
+  const listedAs =
+    failOn &&
+    withCauses(error)
+      .map((each) => listedClassOf(each, failOn))
+      .find(Boolean)
+  // A business error is an answer for the job's saga, so it needs neither a retry nor a dead letter.
+  const isAnswer = listedAs !== undefined && requested === 'retry'
+  const action = isAnswer ? 'skip' : isExhausted && requested !== 'skip' ? 'fail' : requested
   const claimed = { ...found, expiresAt: undefined, begun: isExhausted ? found.begun - 1 : found.begun }
   const { context, queue, policy, recordFailure } = rules
   const where = `queue ${queue}`
@@ -100,11 +109,15 @@ export function failureCompletion(
       operations: retry(job, decision.delayMs),
       report: warn('and will be retried'),
     }
-  const outcome = failureOf(last, details)
+  const outcome = failureOf(last, details, listedAs)
   if (decision.action === 'skip')
     return {
       operations: completionOperations(rules, job, outcome),
-      report: warn('and onError skipped the job'),
+      report: warn(
+        isAnswer
+          ? "and is not retried, because its saga's undoOn lists the error"
+          : 'and onError skipped the job',
+      ),
     }
   return {
     // The outcome and the idempotency key expire with the dead letter.

@@ -120,8 +120,19 @@ function withoutCode(context: BlockContext, journal: Journal, step: string): Com
   return jobs?.hasUndo === false && haveJobsEnded ? { run: () => {}, timeoutMs: TIMEOUT_MS } : undefined
 }
 
+/** Finds a step that may have had an effect, and that a replay has not called with an `undo`. */
+export function findMissingCompensation(
+  journal: Journal,
+  compensations: ReadonlyMap<string, Compensation | undefined>,
+): { readonly step: string; readonly reason: string } | undefined {
+  const found = stepsToCompensate(journal).find(
+    ([name, { inside }]) => inside === undefined && compensations.get(name) === undefined,
+  )
+  return found && { step: found[0], reason: missingCompensation(...found) }
+}
+
 /** Explains why a step that may have had an effect cannot be compensated. Such a step makes the saga stuck. */
-export const missingCompensation = (name: string, { inside }: StepRecord): string =>
+const missingCompensation = (name: string, { inside }: StepRecord): string =>
   inside !== undefined
     ? `the step ${name} is nested inside the step ${inside}, which is not run again, so its undo is unknown: compensate it by hand, then skip it`
     : `this saga has begun the step ${name}, but the function no longer calls it with an undo`

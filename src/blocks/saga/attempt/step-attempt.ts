@@ -4,7 +4,7 @@ import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { encodeResult, type Journal } from '../storage/journal.ts'
-import type { StepEnd, StepRecord } from '../storage/saga-rows.ts'
+import type { Failure, StepEnd, StepRecord } from '../storage/saga-rows.ts'
 import {
   callHandler,
   describeCall,
@@ -17,6 +17,7 @@ import {
 import { StepConfirmation } from './step-confirmation.ts'
 import type { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
+import type { UndoOn } from './undo-on.ts'
 
 /** What a handler returned, or undefined if that cannot be stored. */
 type Outcome = StepEnd | undefined
@@ -29,6 +30,7 @@ export interface Attempt {
   /** Runs a function in the async context of this step's handler, so that steps that it calls count as nested. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
   readonly options: StepOptions
+  readonly undoOn: UndoOn | undefined
   /** Whether `run` is Dure's own code, which `around` does not wrap. */
   readonly isInternal: boolean
   /** Whether the journal shows that no attempt has begun before this one. */
@@ -44,7 +46,7 @@ export interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, record, keys, run, enter, options, isFirst, isInternal, signal }: Attempt,
+  { name, record, keys, run, enter, options, undoOn, isFirst, isInternal, signal }: Attempt,
 ): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
   const { failures = 0, untilMs: _, ...rest } = record
@@ -71,8 +73,8 @@ export async function attemptStep(
     span,
     trace: journal.run.trace,
   }
-  const logFailure = (err: unknown): StepEnd => {
-    const failed = failureOf(context, err)
+  const logFailure = (err: unknown, kind: Pick<Failure, 'isFinal' | 'listedAs'>): StepEnd => {
+    const failed = { ...failureOf(context, err), ...kind }
     const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
     logOf(context).warn(
       fields,
@@ -120,7 +122,7 @@ export async function attemptStep(
         `${where}: the step ${name} returned a result after tx.confirm(step), and a crash between the two would lose it: use tx.confirm(step, { result })`,
         `result-not-confirmed saga ${saga}`,
       )
-    const end = (isLate && returned) || confirmed || returned || logFailure(unstorable)
+    const end = (isLate && returned) || confirmed || returned || logFailure(unstorable, { isFinal: true })
     const next = { ...ended(end), keyUses: isFirst ? keys.uses : undefined }
     return 'failed' in end ? keys.withUseTime(next) : next
   }
@@ -132,10 +134,16 @@ export async function attemptStep(
   journal.claimed.signal.throwIfAborted()
   if (signal.aborted) return undefined
   const policy = new FailurePolicy(context, { kind: 'step', where }, options)
-  const decision = policy.decide(await policy.requestedAction(error, step), { counted: call.attempt })
+  const requested = await policy.requestedAction(error, step)
+  const listedAs = undoOn?.match(error, journal.steps)
+  const action = listedAs !== undefined && requested === 'retry' ? 'fail' : requested
+  const decision = policy.decide(action, { counted: call.attempt })
   const { message, details } = failureOf(context, error)
   const next = { ...keys.withUseTime(rest), failures: decision.counts.counted, error: message }
-  if (decision.action !== 'retry') return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
+  if (decision.action !== 'retry') {
+    const end = logFailure(error, { listedAs, isFinal: requested === 'fail' || undefined })
+    return { ...next, end, endedAt: clock.wallMs() }
+  }
   if (!decision.isSnoozed)
     logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })
   const untilMs = Math.ceil(clock.wallMs() + decision.delayMs)

@@ -8,7 +8,7 @@ import { logOf } from '../../core/monitor.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import { checkDataSize } from '../storage/journal.ts'
-import type { StepEnd } from '../storage/saga-rows.ts'
+import type { Failure, StepEnd } from '../storage/saga-rows.ts'
 import { withoutIds } from './call-handler.ts'
 
 /** Returns a decoded copy of a stored value, so that the caller can mutate it without changing the journal. */
@@ -18,14 +18,17 @@ export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): 
 }
 
 export const CAUSES_MAX = 5
-const stepFailures = new WeakMap<object, string>()
+const stepFailures = new WeakMap<object, { readonly step: string; readonly failure: Failure }>()
+
+/** If the error is a step's stored failure, returns that step and failure. */
+export const storedFailureOf = (error: object): ReturnType<typeof stepFailures.get> => stepFailures.get(error)
 
 /** Whether the error is a step's stored failure, as thrown by `resultOf`. Every replay throws such an error again. */
 export const isStepFailure = (error: unknown): boolean => stepFailures.has(error as object)
 
 /** Returns the steps whose failures are this error, its causes, or the members of an `AggregateError`. */
 export function failedStepsIn(error: unknown, depth = 0): string[] {
-  if (isStepFailure(error)) return [stepFailures.get(error as object)!]
+  if (isStepFailure(error)) return [stepFailures.get(error as object)!.step]
   if (!types.isNativeError(error) || depth === CAUSES_MAX) return []
   const members: unknown[] = error instanceof AggregateError ? error.errors : []
   return [error.cause, ...members].flatMap((each) => failedStepsIn(each, depth + 1))
@@ -39,13 +42,13 @@ export async function resultOf<Result>(
   onUnreadable: (error: DureError) => Promise<never> = (error) => Promise.reject(error),
 ): Promise<Result> {
   if ('failed' in end) {
-    const { details, ...failed } = end.failed
+    const { details, listedAs: _listed, isFinal: _final, ...failed } = end.failed
     const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
     const error =
       failed.code === 'not-acquired'
         ? new DureError('not-acquired', failed.message, details && { cause })
         : new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
-    stepFailures.set(error, name)
+    stepFailures.set(error, { step: name, failure: end.failed })
     throw error
   }
   try {

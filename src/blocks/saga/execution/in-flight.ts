@@ -14,10 +14,20 @@ const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 /** The outcome of one run of a saga function. */
 export type Outcome =
   | Ended
-  /** The saga is suspended: it cannot continue before `untilMs`, unless a message arrives. */
-  | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
+  | Suspension
   /** This worker has lost its claim, or could not store the progress of the saga. */
   | { readonly kind: 'lost'; readonly error: unknown }
+
+/** The saga cannot continue before `untilMs`, unless a message arrives. */
+export interface Suspension {
+  readonly kind: 'waits'
+  readonly untilMs: number
+  readonly for: readonly string[]
+  /** Whether a step waits for its retry. */
+  readonly hasRetry?: boolean
+  /** Whether the run was stopped, and may have had more to do. */
+  readonly isStopped?: boolean
+}
 
 type Ended =
   | { readonly kind: 'returned'; readonly result: unknown }
@@ -59,6 +69,8 @@ interface Dependencies {
    * whether the saga function has returned or thrown.
    */
   readonly activeUntilMs: (hasEnded: boolean) => number
+  /** Called instead of a suspension. If it returns true, the waits continue, until `settle` asks again. */
+  readonly staysInMemory: (waits: Suspension) => boolean
   /** Called after `settle`, once nothing is in flight. */
   readonly onIdle: () => void
 }
@@ -142,6 +154,10 @@ export class InFlight {
     this.settle()
   }
 
+  endWait(name: string): void {
+    this.#waits.get(name)?.end()
+  }
+
   /** Wakes the steps that wait for a message, so that they check the inbox again. */
   onMessage(): void {
     for (const { isForMessage, end } of [...this.#waits.values()]) if (isForMessage) end()
@@ -217,9 +233,12 @@ export class InFlight {
     ]
     const names = waits.map(({ name }) => name)
     const untilMs = Math.min(...waits.map((wait) => wait.untilMs))
-    const isDone = this.#ended !== undefined && !waits.some(({ isRetry }) => isRetry)
+    const hasRetry = waits.some(({ isRetry }) => isRetry)
+    const isDone = this.#ended !== undefined && !hasRetry
     if (this.#isStopped)
-      return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
+      return this.#finish(
+        isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names, isStopped: true },
+      )
     this.#isHeld = !isDone && this.#dependencies.isActive()
     if (this.#isHeld) return
     // Resolve the waits that are already due. If the saga were suspended for them, it would be woken and replayed
@@ -232,8 +251,9 @@ export class InFlight {
     const locked = isDone || waits.length === 0 ? undefined : locks.waitingStep
     if (locked !== undefined && untilMs - nowMs > LOCKED_WAIT_MS_MAX) return this.threw(waitsInLock(locked))
     if (locked !== undefined || locks.isBusy) return
-    if (isDone) this.#finish(this.#ended!)
-    else if (waits.length > 0) this.#finish({ kind: 'waits', untilMs, for: names })
+    if (isDone) return this.#finish(this.#ended!)
+    const suspension = { kind: 'waits', untilMs, for: names, hasRetry } as const
+    if (waits.length > 0 && !this.#dependencies.staysInMemory(suspension)) this.#finish(suspension)
   }
 
   #finish(outcome: Outcome): void {

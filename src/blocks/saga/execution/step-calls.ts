@@ -5,7 +5,7 @@ import { type BlockContext, pause, unlessAborted } from '../../core/block-contex
 import { errorText } from '../../core/error-text.ts'
 import { asHandler } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
-import { interceptLocks } from '../../lock/lock.ts'
+import { interceptLocks, type LockInterceptor } from '../../lock/lock.ts'
 import { withoutIds } from '../attempt/call-handler.ts'
 import { BodyLocks, type LockEvents } from './body-locks.ts'
 import { BranchActivity } from './branch-activity.ts'
@@ -21,6 +21,16 @@ const UNWIND_MS = 5_000
  */
 const REJECTIONS_MAX = 100
 
+interface Options extends LockEvents {
+  /** Whether `dure.lock` runs its function without taking the lock. */
+  readonly skipsLocks: boolean
+  /** Called just before the function receives the result or the error of a call. */
+  readonly onReturned: (name: string) => void
+}
+
+const withoutLock: LockInterceptor = async (_, body) =>
+  body({ signal: new AbortController().signal, token: 0 })
+
 /**
  * Tracks the calls that one run of a saga function makes on `Steps`, and decides whether unfinished calls reject or
  * stay pending when the run ends.
@@ -31,6 +41,7 @@ export class StepCalls {
   /** The steps that have thrown since the function last called a step. */
   readonly rejected: string[] = []
   readonly #context: BlockContext
+  readonly #options: Options
   readonly #where: string
   readonly #pending = new Set<PendingCall>()
   readonly #byPromise = new WeakMap<object, PendingCall>()
@@ -40,15 +51,17 @@ export class StepCalls {
   #hasEnded = false
   #hasReturned = false
 
-  constructor(context: BlockContext, saga: string, lockEvents: LockEvents) {
+  constructor(context: BlockContext, saga: string, options: Options) {
+    this.#options = options
     this.#context = context
     this.#where = `saga ${saga}`
-    this.locks = new BodyLocks(context.runtime, this.#pending, lockEvents)
+    this.locks = new BodyLocks(context.runtime, this.#pending, options)
     this.branches = new BranchActivity(this.#pending, () => context.runtime.clock.wallMs())
   }
 
   runBody(body: () => unknown): Promise<unknown> {
-    this.#body = frames.run({ owner: this }, () => interceptLocks(this.locks.intercept, async () => body()))
+    const intercept = this.#options.skipsLocks ? withoutLock : this.locks.intercept
+    this.#body = frames.run({ owner: this }, () => interceptLocks(intercept, async () => body()))
     return this.#body
   }
 
@@ -87,7 +100,9 @@ export class StepCalls {
     unlessAborted(running, frame.handler?.signal).then(
       (result) => {
         this.branches.resumed(frame.branch)
-        if (this.#pending.delete(call)) resolve(result)
+        if (!this.#pending.delete(call)) return
+        this.#options.onReturned(name)
+        resolve(result)
       },
       (error: unknown) => {
         // The function may never await this promise, so invalid calls are logged here. Failures of handlers have been
@@ -188,6 +203,7 @@ export class StepCalls {
     if (!this.#pending.delete(call)) return
     this.#endLateAwaits ??= allowLateAwaits(this)
     this.rejected.push(call.name)
+    this.#options.onReturned(call.name)
     call.reject(error)
     if (this.#hasEnded) this.#endLateAwaitsSoon()
   }

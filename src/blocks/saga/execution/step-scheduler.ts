@@ -1,27 +1,33 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../attempt/compensation.ts'
 import { missingResult, resultOf } from '../attempt/step-result.ts'
+import type { UndoOn } from '../attempt/undo-on.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import { checkStepName, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { checkStepName, NEVER, nextOrderOf, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
 import { CompletionOrder, rankOf } from './completion-order.ts'
-import { InFlight, never } from './in-flight.ts'
+import { InFlight, never, type Suspension } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
 import { type EventTime, nextIteration, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
-import {
-  blockedStep,
-  interruptedStep,
-  originOf,
-  type ReplayFailure,
-  unreachedStep,
-} from './replay-failure.ts'
+import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
 import { StepCalls } from './step-calls.ts'
+import { StopPoint } from './stop-point.ts'
 
 const STEPS_MAX = 10_000
+const STEPS_WARNING = 8_000
+
+/** Lets a run wait in memory instead of being suspended; see `worker/resident-runs.ts`. */
+export interface Residency {
+  /** Called when the function can only wait. Returns whether the run stays in memory. */
+  stay(waits: Suspension): boolean
+  /** Returns what a run that has stayed in memory must await before it continues. */
+  resume(): Promise<void> | undefined
+}
 
 export interface ExecutionOptions {
   /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
@@ -35,6 +41,10 @@ export interface ExecutionOptions {
    * and retried later (true) or fails (false).
    */
   readonly isRetried?: (error: unknown) => boolean
+  /** If set, no handler runs, no lock is taken and nothing is written: steps that have not ended wait forever. */
+  readonly isDryRun?: boolean
+  readonly residency?: Residency | undefined
+  readonly undoOn?: UndoOn | undefined
   /** Validates and encodes the input of `continueAsNew`. */
   readonly encodeInput: (input: unknown) => Promise<Uint8Array>
 }
@@ -50,6 +60,12 @@ export class StepScheduler {
   /** In a replay that only registers compensations: the steps whose compensations are still missing. */
   readonly #replayed: Set<string> | undefined
   readonly isStepwise: boolean
+  readonly isDryRun: boolean
+  readonly undoOn: UndoOn | undefined
+  readonly stopPoint: StopPoint
+  /** The calls that may not begin in the run's past. They wait, because a parallel branch may yet get back. */
+  readonly deferred = new Set<PendingCall>()
+  readonly #residency: Residency | undefined
   readonly skipsAdded: boolean
   readonly #skipped: ExecutionOptions['skipped']
   readonly #isReplayed = withResolvers<void>()
@@ -74,8 +90,6 @@ export class StepScheduler {
   readonly handledFailures = new Set<string>()
   /** If the saga has failed or was cancelled: the time after which no sleep ends. */
   readonly stoppedAtMs: number | undefined
-  /** The steps with a compensation that earlier runs began, and this run has not called yet. */
-  readonly #ahead = new Set<string>()
   #order: number
   /** Whether this run has begun or continued a step, instead of only replaying it. */
   #hasAdvanced = false
@@ -85,7 +99,15 @@ export class StepScheduler {
   constructor(
     context: BlockContext,
     journal: Journal,
-    { replayed, isStepwise = false, skipped, isRetried }: ExecutionOptions,
+    {
+      replayed,
+      isStepwise = false,
+      isDryRun = false,
+      skipped,
+      isRetried,
+      residency,
+      undoOn,
+    }: ExecutionOptions,
   ) {
     this.context = context
     this.journal = journal
@@ -94,15 +116,28 @@ export class StepScheduler {
     this.#skipped = skipped
     this.isStepwise = isStepwise
     this.#isRetried = isRetried
+    this.isDryRun = isDryRun
+    this.undoOn = undoOn
+    this.#residency = residency
+    this.stopPoint = new StopPoint(journal)
     this.calls = new StepCalls(context, journal.claimed.saga, {
       onReleased: () => this.inFlight.settle(),
       onFailed: (error, lock) => this.retriesAfter(error, lock),
+      skipsLocks: isDryRun,
+      onReturned: (name) => {
+        this.stopPoint.returned(name)
+        this.#releaseDeferred()
+      },
     })
     this.inFlight = new InFlight(context.runtime, {
       locks: this.calls.locks,
       onIdle: () => this.#checkReplayed(),
       raceWaits: () => this.timeline.waits,
-      isActive: () => this.completions.isBusy || this.timeline.isHeld,
+      isActive: () =>
+        this.completions.isBusy ||
+        this.timeline.isHeld ||
+        (!this.stopPoint.isReached && this.calls.isDecoding),
+      staysInMemory: (waits) => this.deferred.size === 0 && residency?.stay(waits) === true,
       activeUntilMs: (hasEnded) => {
         const { branches } = this.calls
         if (!hasEnded) return branches.untilMs()
@@ -122,9 +157,7 @@ export class StepScheduler {
       onEmpty: () => this.#recheck(),
     })
     this.mailbox = new Mailbox(journal, () => this.nowMs())
-    this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
-    for (const [name, { undo, inside }] of journal.steps)
-      if (undo === 'asked' && inside === undefined) this.#ahead.add(name)
+    this.#order = nextOrderOf(journal.steps)
     const stoppedAt = journal.run.phase === 'undoing' ? journal.run.stoppedAt : journal.inbox.cancelledAt
     // A step may have begun later, before its worker noticed the cancellation or by a clock that was ahead.
     this.stoppedAtMs =
@@ -203,31 +236,44 @@ export class StepScheduler {
   }
 
   /**
-   * Handles an error thrown during a replay. If the error is retryable and the replay has not yet reached all recorded
-   * steps, it stops this run so that the saga is retried later, and returns true. With `lock`, only steps recorded
-   * inside that lock count.
+   * Handles an error thrown during a replay. If the error is retryable and the replay is not back where the run had
+   * stopped, it stops this run so that the saga is retried later, and returns true. With `lock`, only steps recorded inside
+   * that lock count.
    */
   retriesAfter(error: unknown, lock?: string): boolean {
-    const step =
-      lock === undefined && !this.isReplayOnly
-        ? (blockedStep(this.journal, error, this.compensations, this.returnedSteps(), this.#hasAdvanced) ??
-          (this.#hasAdvanced ? undefined : interruptedStep(this.journal, error, this.compensations)))
-        : unreachedStep(this.journal, this.compensations, lock)
-    return (
-      step !== undefined && (lock === undefined || originOf(error) !== 'step') && this.failReplay(error, step)
-    )
+    if (lock !== undefined || this.isReplayOnly) {
+      const step = unreachedStep(this.journal, this.compensations, lock)
+      return (
+        step !== undefined &&
+        (lock === undefined || originOf(error) !== 'step') &&
+        this.failReplay(error, step)
+      )
+    }
+    if (this.stopPoint.isWaived) return false
+    if (!this.stopPoint.isPassed) {
+      const { step } = this.stopPoint
+      return originOf(error) === 'step'
+        ? this.failReplay(error, step, `fails (${errorText(error)})`)
+        : this.failReplay(error, unreachedStep(this.journal, this.compensations) ?? step)
+    }
+    const step = this.#hasAdvanced ? undefined : bugAfterCrash(this.journal, error, this.compensations)
+    return step !== undefined && this.failReplay(error, step)
   }
 
-  /** Returns a test for whether the saga function has received the outcome of a step by now. */
-  returnedSteps(): (step: string) => boolean {
-    const { pendingNames } = this.calls
-    return (step) => this.compensations.has(step) && !pendingNames.has(step)
+  /** Whether the function is in the run's past, where it may neither end nor begin a wait. */
+  get isInPast(): boolean {
+    return !this.stopPoint.isReached && !this.stopPoint.isWaived && !this.isReplayOnly && !this.isStepwise
+  }
+
+  /** The `order` of the next step that begins. */
+  get nextOrder(): number {
+    return this.#order
   }
 
   /** Stops this run so that the saga is retried later. Returns false if the error is to fail the saga instead. */
-  failReplay(error: unknown, step: string | undefined): boolean {
+  failReplay(error: unknown, step: string | undefined, change?: string): boolean {
     if (!this.#isRetried?.(error)) return false
-    this.replayFailure ??= { error, step }
+    this.replayFailure ??= { error, step, change }
     this.inFlight.stop()
     return true
   }
@@ -238,7 +284,6 @@ export class StepScheduler {
    */
   register({ name, frame }: PendingCall, undo?: Compensation): StepRecord | undefined {
     checkStepName(name)
-    this.#ahead.delete(name)
     if (this.compensations.has(name)) {
       refuseArgument(
         `two steps of the saga are called ${JSON.stringify(name)}`,
@@ -251,6 +296,12 @@ export class StepScheduler {
         'use steps.continueAsNew, or split it into several sagas',
       )
     }
+    if (this.compensations.size === STEPS_WARNING && !this.isDryRun)
+      this.calls.warnOnce(
+        'saga-near-limit',
+        'steps',
+        `the run ${this.journal.claimed.id} has ${STEPS_WARNING} steps, and fails at ${STEPS_MAX}: use steps.continueAsNew`,
+      )
     if (undo !== undefined && frame.handler !== undefined) {
       const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`
       this.calls.warnOnce('nested-step', name, `${problem}: call it from the saga function`)
@@ -260,6 +311,8 @@ export class StepScheduler {
     this.compensations.set(name, undo && { ...undo, run })
     if (undo !== undefined && this.#replayed?.delete(name)) this.#recheck()
     const existing = this.journal.steps.get(name)
+    this.stopPoint.called(name)
+    this.#releaseDeferred()
     if (frame.handler === undefined && !this.inFlight.signal.aborted)
       for (const failed of this.calls.rejected.splice(0)) this.handledFailures.add(failed)
     for (const { race } of withOuter(frame.branch))
@@ -274,6 +327,11 @@ export class StepScheduler {
     fields: Partial<StepRecord> = {},
   ): Promise<StepRecord> {
     if (this.#replayed !== undefined) return never()
+    // The record of a race or a patch has its end already, and has no effect.
+    const isNew = existing === undefined && fields.end === undefined && call.frame.handler === undefined
+    const isRestricted = fields.untilMs !== undefined || this.isDryRun || this.stopPoint.isStrict
+    if (isNew && isRestricted && this.isInPast) await this.#defer(call)
+    if (this.isDryRun && fields.end === undefined) await this.#waitForever(call)
     this.#hasAdvanced ||= existing?.kind !== 'sleep'
     const inside = call.frame.handler?.step
     const locks = withOuter(call.frame.lock).map(({ name }) => name)
@@ -283,18 +341,34 @@ export class StepScheduler {
         order: this.#order++,
         round: this.journal.run.round,
         beganAt: this.nowMs(),
-        ...(this.#ahead.size > 0 && { isAdded: true }),
+        ...(!this.stopPoint.isReached && { isAdded: true }),
         ...(inside && { inside }),
         ...(locks.length > 0 && { locks }),
       }),
       // Children and jobs have no deadline, even if they replace a step that was waiting for its retry.
       ...((fields.child ?? fields.jobs) && { untilMs: fields.untilMs! }),
     }
+    if (this.isDryRun) return record
     await this.mayBegin(call)
     if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {
       await this.write(() => this.journal.write(call.name, record))
     }
     return record
+  }
+
+  async #defer(call: PendingCall): Promise<void> {
+    this.calls.throwIfInterrupted(call)
+    this.deferred.add(call)
+    await this.#waitForever(call)
+    this.deferred.delete(call)
+  }
+
+  #waitForever({ name, frame }: PendingCall): Promise<void> {
+    return this.inFlight.until(name, NEVER, { isOver: () => hasLost(frame.branch) })
+  }
+
+  #releaseDeferred(): void {
+    if (this.stopPoint.isReached) for (const { name } of this.deferred) this.inFlight.endWait(name)
   }
 
   /**
@@ -303,6 +377,8 @@ export class StepScheduler {
    */
   async mayBegin(call: PendingCall): Promise<void> {
     this.calls.throwIfInterrupted(call)
+    const resuming = this.#residency?.resume()
+    if (resuming !== undefined) await this.inFlight.track(() => resuming)
     if (hasLost(call.frame.branch)) return never()
     if (this.inFlight.isOver && !isNested(call))
       await this.inFlight.until(call.name, this.nowMs(), { isRetry: true })

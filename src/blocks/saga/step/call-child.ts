@@ -54,8 +54,11 @@ async function startChild(
   const { name: step } = call
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   const parent = parentOf(journal, step)
-  const creating = Promise.allSettled([newSaga(kind, { id: childId(parent), input, parent })])
+  const creating = Promise.allSettled([
+    newSaga(kind, { id: childId(parent), input, parent, undoOn: scheduler.undoOn?.names }),
+  ])
   if (scheduler.isReplayOnly) return never()
+  if (scheduler.isDryRun) return scheduler.begin(call, existing, fields)
   const request = <Value>(send: () => Promise<Value>): Promise<Value> =>
     scheduler.write(() => journal.withRetries(send))
   const [created] = await scheduler.write(() => creating)

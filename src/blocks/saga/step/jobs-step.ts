@@ -111,6 +111,7 @@ export function jobsStep(
     if (existing?.end !== undefined)
       return resultsOf(scheduler, existing, await scheduler.result(call, existing))
     if (scheduler.isReplayOnly) return never()
+    if (scheduler.isDryRun) await scheduler.begin(call, existing, { untilMs: NEVER })
     const record = await addJobs(scheduler, call, source, { inputs, options, existing })
     const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => {
       if (data !== fanOutOf(scheduler, record.jobs!).token)
@@ -215,7 +216,7 @@ async function addJobs(
     source.create(
       input,
       { ...jobOptions, idempotencyKey: jobIdOf(fanOut, first + at) },
-      callbackOf(fanOut, first + at),
+      { callback: callbackOf(fanOut, first + at), failOn: scheduler.undoOn?.names },
     ),
   )
   const [created] = await scheduler.write(() => Promise.allSettled([Promise.all(creating)]))

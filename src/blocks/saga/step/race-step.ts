@@ -2,6 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { type Branch, frames, isRacing, type PendingCall, type Race } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import { awaitedLater } from '../execution/late-awaits.ts'
+import { originOf } from '../execution/replay-failure.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Winner } from '../steps.ts'
 import { checkRace } from './check-steps.ts'
@@ -83,7 +84,10 @@ async function decide(
       }
       value.then(
         settled,
-        (error) => (race.winner === undefined && scheduler.retriesAfter(error)) || settled(),
+        // The function may catch the failure of a step, so that is judged only if it throws it.
+        (error) =>
+          (race.winner === undefined && originOf(error) !== 'step' && scheduler.retriesAfter(error)) ||
+          settled(),
       )
     }
   })

@@ -33,7 +33,7 @@ export function runStep<Result>(
         `${problem}: to cover such runs, put the undo on a new step`,
       )
     }
-    if (existing?.isConfirmed && !scheduler.isReplayOnly) {
+    if (existing?.isConfirmed && !scheduler.isReplayOnly && !scheduler.isDryRun) {
       // The previous worker died before the function got this result, so other steps may have returned first.
       const ranked = scheduler.completions.ranked(call, { ...existing, isConfirmed: undefined })
       await scheduler.write(() => scheduler.journal.write(name, ranked))
@@ -88,6 +88,7 @@ async function attemptAndStore(
     isFirst,
     enter,
     options,
+    undoOn: scheduler.undoOn,
     signal: scheduler.inFlight.signal,
   }
   call.isRunning = true

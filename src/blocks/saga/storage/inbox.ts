@@ -36,6 +36,8 @@ export interface Inbox {
   /** The reason, if the saga was cancelled. */
   readonly cancel?: string
   readonly cancelledAt?: number
+  /** Until this time the run does not wait in memory, because an operator wants to change it. */
+  readonly suspendUntil?: number
 }
 
 /**

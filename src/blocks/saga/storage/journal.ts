@@ -3,7 +3,7 @@ import { equalBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
@@ -54,6 +54,10 @@ export interface ClaimedSaga {
   readonly leave: () => readonly Operation[]
   /** Stops counting the saga towards its worker's concurrency. It may keep running. */
   freeSlot(): void
+  /** Waits for a slot after `freeSlot`. */
+  regainSlot(): Promise<void>
+  /** Whether the claim counts towards a `perKey` limit, which only a suspension frees. */
+  readonly isLimited: boolean
   /**
    * Aborts when the worker may have lost its claim on the saga. It also aborts, with a `closed` error, when the worker
    * gives up the claim.
@@ -83,6 +87,7 @@ export class Journal {
   readonly claimed: ClaimedSaga
   /** The encoded value and the version of each step's row, by step name. */
   readonly #rows = new Map<string, JournalRow>()
+  #rowBytes = 0
   readonly steps = new Map<string, StepRecord>()
   /** The input of the saga, as JSON. */
   input: Uint8Array = utf8('{}')
@@ -143,20 +148,79 @@ export class Journal {
     // The process of an earlier release that wrote this run may have written others.
     if (await isUnlisted(store, { saga, id, run: record }, { signal })) await store.delete(sentinelKey(saga))
     if (record.hasStaleSteps) await journal.#deleteStaleSteps()
+    // The worker in whose memory the run was waiting has died.
+    if (record.inMemory !== undefined) await journal.writeRun({ ...journal.run, inMemory: undefined })
     if (cached?.runVersion === run!.version) {
       journal.input = cached.input
       for (const [name, row] of cached.rows) journal.#load(name, row)
       return journal
     }
-    for await (const { key, value, version } of store.range(logRange(saga, id), { signal })) {
-      const name = stepOf(key)
-      // The values are copied, because a cached slice would keep the store's whole response in memory.
-      if (name === '') journal.input = new Uint8Array(value)
-      else if (name !== REPAIR_MARKER) journal.#load(name, { value: new Uint8Array(value), version })
-    }
+    await journal.#readRows({ signal })
     if (used!.exists && !record.isIdReused && journal.steps.size === 0)
       await journal.writeRun({ ...journal.run, isIdReused: true })
     return journal
+  }
+
+  /** Reads the journal of a run without claiming it, for a dry run. Returns undefined if the run was removed. */
+  static async read(
+    context: BlockContext,
+    claimed: ClaimedSaga,
+    call: CallOptions,
+  ): Promise<Journal | undefined> {
+    const { saga, id } = claimed
+    const readState = async () => {
+      const stored = await context.store.get(rowKey(saga, 'run', id), call)
+      return stored.exists
+        ? { record: readRun(stored, `the saga ${saga}/${id}`), version: stored.version }
+        : undefined
+    }
+    for (let run = await readState(); run !== undefined; ) {
+      const journal = new Journal(context, claimed, run, emptyInbox(saga, id))
+      await journal.#readRows(call)
+      if (run.record.hasStaleSteps) journal.steps.clear()
+      const before = run.record
+      run = await readState()
+      // A worker may have replaced the journal meanwhile.
+      if (run && run.record.generation === before.generation && run.record.runId === before.runId)
+        return journal
+    }
+    return undefined
+  }
+
+  /** Returns a copy for a dry run, in which these steps have not ended. */
+  withOpenSteps(orders: readonly number[]): Journal {
+    const copy = new Journal(
+      this.#context,
+      this.claimed,
+      this.#run,
+      emptyInbox(this.claimed.saga, this.claimed.id),
+    )
+    const open = new Set(orders)
+    copy.input = this.input
+    for (const [name, record] of this.steps)
+      copy.steps.set(name, open.has(record.order) ? { ...record, end: undefined } : record)
+    return copy
+  }
+
+  async #readRows(call: CallOptions): Promise<void> {
+    const { saga, id } = this.claimed
+    for await (const { key, value, version } of this.#context.store.range(logRange(saga, id), call)) {
+      const name = stepOf(key)
+      // The values are copied, because a cached slice would keep the store's whole response in memory.
+      if (name === '') this.input = new Uint8Array(value)
+      else if (name !== REPAIR_MARKER) this.#load(name, { value: new Uint8Array(value), version })
+    }
+  }
+
+  /** The approximate size of the input and the steps. */
+  get sizeBytes(): number {
+    return this.input.length + this.#rowBytes
+  }
+
+  #setRow(name: string, row: JournalRow | undefined): void {
+    this.#rowBytes += (row?.value.length ?? 0) - (this.#rows.get(name)?.value.length ?? 0)
+    if (row === undefined) this.#rows.delete(name)
+    else this.#rows.set(name, row)
   }
 
   /**
@@ -177,7 +241,7 @@ export class Journal {
   #load(name: string, row: JournalRow): void {
     const { saga, id } = this.claimed
     this.steps.set(name, readStep(row, `the step ${name} of ${saga}/${id}`))
-    this.#rows.set(name, row)
+    this.#setRow(name, row)
     if (this.claimed.isRecovered)
       for (const use of this.steps.get(name)!.keyUses ?? []) this.claimed.keyTargets.add(use)
   }
@@ -209,7 +273,7 @@ export class Journal {
     const own = this.#stepRow(name)
     const value = encode(record)
     const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }, ...more])
-    this.#rows.set(name, { value, version: version! })
+    this.#setRow(name, { value, version: version! })
     this.steps.set(name, record)
   }
 
@@ -249,7 +313,7 @@ export class Journal {
     if (hasMessage) operations.push(putInbox(before, { ...before.inbox, messages }))
     if ((await this.#commit(own, operations, before)) === undefined) return this.remove(name)
     if (hasMessage) await this.readInbox()
-    this.#rows.delete(name)
+    this.#setRow(name, undefined)
     this.steps.delete(name)
   }
 
@@ -271,7 +335,7 @@ export class Journal {
     if (inbox !== undefined) operations.push(putInbox(before, inbox))
     const version = await this.#commit(own, operations, before)
     if (version === undefined) return false
-    this.#rows.set(name, { value, version })
+    this.#setRow(name, { value, version })
     this.steps.set(name, record)
     if (inbox !== undefined && this.#inbox === before) this.#inbox = { ...before, version, inbox }
     return true
@@ -295,7 +359,7 @@ export class Journal {
     const called = [...this.steps.values()].flatMap(({ child }) => child?.saga ?? [])
     const childSagas =
       called.length === 0 ? record.childSagas : [...new Set([...(record.childSagas ?? []), ...called])]
-    const next = withKeyTargets({ ...record, childSagas }, keyTargets)
+    const next = withKeyTargets({ ...record, childSagas, inMemory: undefined }, keyTargets)
     const operations = [...leave(), ...queueRow, ...putRun(saga, id, next, this.run), ...more]
     return (await this.#commit(own, operations, this.#inbox)) !== undefined
   }

@@ -40,6 +40,8 @@ export async function startNextGeneration(
       generation: generation + 1,
       round: undefined,
       repaired: undefined,
+      keptKeys: undefined,
+      holds: undefined,
       hasStaleSteps: isShort ? undefined : true,
       dueAt: Math.ceil(runtime.clock.wallMs()),
       replayFailures: undefined,

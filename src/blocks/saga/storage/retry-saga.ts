@@ -1,11 +1,15 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { hashOf } from '../../queue/keys/group-rows.ts'
 import { deliverIncoming } from './incoming.ts'
 import {
+  describeCleanup,
+  type Frontier,
   isCancelled,
   logRange,
   markRepaired,
+  nextOrderOf,
   REPAIR_MARKER,
   type RunRecord,
   readStep,
@@ -21,19 +25,27 @@ export async function retrySaga(
   context: BlockContext,
   saga: string,
   id: string,
-  { from, ...call }: RunCall & { readonly from?: string | undefined } = {},
+  {
+    from,
+    acceptChanges,
+    ...call
+  }: RunCall & { readonly from?: string | undefined; readonly acceptChanges?: boolean | undefined } = {},
 ): Promise<boolean> {
   const isRetried = await updateSaga(context, saga, id, call, async ({ run }) => {
     const update = resumed(context, run)
-    if (update === undefined || from === undefined) return [update, update !== undefined]
+    if (update === undefined) return [undefined, false]
+    if (from === undefined) {
+      const cleanup = run.repair?.cleanup
+      if (cleanup !== undefined)
+        refuseArgument(`the saga ${saga}/${id} was not retried`, describeCleanup(cleanup))
+      if (!acceptChanges) return [update, true]
+      const frontier = await waived(context, { saga, id, run }, call)
+      // Accepting the changes includes the failure of a step that they have added.
+      return [{ run: { ...update.run, frontier, repair: run.repair } }, true]
+    }
     if (update.run.phase === 'undoing')
       refuseArgument(`the saga ${saga}/${id} is stuck in its compensation`, 'retry it without `from`')
-    const steps = new Map<string, StepRecord>()
-    const { signal, timeoutMs } = call
-    for await (const row of context.store.range(logRange(saga, id), { signal, timeoutMs })) {
-      const name = stepOf(row.key)
-      if (name !== '' && name !== REPAIR_MARKER) steps.set(name, readStep(row, `the step ${name}`))
-    }
+    const steps = await readSteps(context, saga, id, call)
     if (!steps.has(from))
       refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const records = [...steps.values()].sort((left, right) => right.order - left.order)
@@ -45,7 +57,8 @@ export async function retrySaga(
     const next: RunRecord = {
       ...update.run,
       round,
-      repair: { failed: run.repair?.failed, fromOrder },
+      repair: { failed: update.run.repair?.failed, fromOrder },
+      frontier: acceptChanges ? await waived(context, { saga, id, run }, call) : undefined,
       scopesUndo: true,
     }
     return [{ run: next, more: [markRepaired(saga, id)] }, true]
@@ -53,7 +66,46 @@ export async function retrySaga(
   return isRetried ?? false
 }
 
-/** Starts a compensated saga again, as a new generation with new step keys. Returns false if it is not `undone`. */
+async function readSteps(
+  { store }: BlockContext,
+  saga: string,
+  id: string,
+  { signal, timeoutMs }: RunCall,
+): Promise<Map<string, StepRecord>> {
+  const steps = new Map<string, StepRecord>()
+  for await (const row of store.range(logRange(saga, id), { signal, timeoutMs })) {
+    const name = stepOf(row.key)
+    if (name !== '' && name !== REPAIR_MARKER) steps.set(name, readStep(row, `the step ${name}`))
+  }
+  return steps
+}
+
+/** The run's frontier, with an operator's consent that the function does not get back to it. */
+async function waived(
+  context: BlockContext,
+  { saga, id, run }: { readonly saga: string; readonly id: string; readonly run: RunRecord },
+  call: RunCall,
+): Promise<Frontier> {
+  const nextOrder = nextOrderOf(await readSteps(context, saga, id, call))
+  return { generation: run.generation, orders: [], nextOrder, isWaived: true }
+}
+
+/**
+ * The keys of the next generation. A step gets a new key if its effect is known to be gone: it was compensated, or failed
+ * with a business error. Any other step may have had its effect, even one without a record.
+ */
+function keysAfterRestart(run: RunRecord, steps: ReadonlyMap<string, StepRecord>): RunRecord['keptKeys'] {
+  const { generation = 0 } = run
+  const before = run.keptKeys?.generation === generation ? run.keptKeys : { base: generation, steps: {} }
+  const next = { ...before.steps }
+  for (const [name, { undo, round, end = {} }] of steps) {
+    const isGone = undo === 'done' || ('failed' in end && end.failed.listedAs !== undefined)
+    if (isGone || round) next[hashOf(name)] = isGone ? [generation + 1] : [generation, round]
+  }
+  return { generation: generation + 1, base: before.base, steps: next }
+}
+
+/** Starts a compensated saga again, as a new generation. Returns false if it is not `undone`. */
 export async function restartSaga(
   context: BlockContext,
   saga: string,
@@ -62,7 +114,7 @@ export async function restartSaga(
 ): Promise<boolean> {
   // What transactions have sent so far is meant for the generation that has ended.
   await deliverIncoming(context, saga, { id, signal: call.signal, timeoutMs: call.timeoutMs })
-  const isRestarted = await updateSaga(context, saga, id, call, ({ run, isClaimed }) => {
+  const isRestarted = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
     const parent = run.owner ?? run.parent
     if (phase !== 'undone' || (isBulk && (isCancelled(run) || parent || isClaimed))) return [undefined, false]
@@ -77,6 +129,9 @@ export async function restartSaga(
       round: undefined,
       repair: undefined,
       repaired: undefined,
+      holds: undefined,
+      listedAs: undefined,
+      keptKeys: keysAfterRestart(run, await readSteps(context, saga, id, call)),
     }
     const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
     return [{ run: next, inbox: { messages: [], keys: [] }, more }, true]

@@ -4,7 +4,16 @@ import type { KeyValueStore, Operation, ReadOptions } from '../../../ports/key-v
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { encodeJob, jobKey } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
-import { endedQueueOf, isCancelled, NEVER, PHASES, type Phase, type RunRecord, rowKey } from './saga-rows.ts'
+import {
+  endedQueueOf,
+  isCancelled,
+  NEVER,
+  PHASES,
+  type Phase,
+  type RunRecord,
+  rowKey,
+  wakeAtOf,
+} from './saga-rows.ts'
 
 /** Each run is in one of these lists, by start time. */
 export const STATE_LISTS: readonly StateList[] = ['waiting', ...PHASES]
@@ -39,7 +48,8 @@ export function entriesOf(
   run: RunRecord,
   list: StateList = listOf(run),
 ): Uint8Array[] {
-  const { group, dueAt, startedAt, endedAt = startedAt } = run
+  const { group, startedAt, endedAt = startedAt } = run
+  const dueAt = wakeAtOf(run)
   const keys = [entryKey(saga, undefined, list, positionOf(startedAt, id))]
   if (group !== undefined) keys.push(entryKey(saga, group, list, positionOf(startedAt, id)))
   if (list === 'undone' && !isCancelled(run))
@@ -65,7 +75,7 @@ export function putRun(saga: string, id: string, run: RunRecord, previous?: RunR
   const put: Operation = { kind: 'put', key: rowKey(saga, 'run', id), value }
   const list = listOf(run)
   const isInList = previous?.indexedPhase === list && listOf(previous) === list
-  if (isInList && (list !== 'waiting' || previous.dueAt === run.dueAt)) return [put]
+  if (isInList && (list !== 'waiting' || wakeAtOf(previous) === wakeAtOf(run))) return [put]
   const removed = previous === undefined ? [] : deleteEntries(saga, id, previous)
   return withoutRepeats([put, ...removed, ...entriesOf(saga, id, run).map(putEntry)])
 }

@@ -9,6 +9,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
+import { hashOf } from '../../queue/keys/group-rows.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
@@ -24,6 +25,8 @@ const STEP_BYTES_MAX = 384
 const KEY_CHARACTERS_MAX = 128
 /** Maximum size of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
+/** How many of the steps that a run waits for are named in `waitsFor`. */
+export const WAITS_SHOWN_MAX = 5
 export { NEVER }
 
 /**
@@ -64,6 +67,8 @@ export interface RunRecord {
   /** Why the saga is compensated. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
+  /** See `Failure`. */
+  readonly listedAs?: string | undefined
   /** Why the saga is stuck, and the phase to resume. */
   readonly stuck?: {
     readonly phase: 'running' | 'undoing'
@@ -74,12 +79,14 @@ export interface RunRecord {
   /**
    * What the next worker does before it runs the function: it reopens the `failed` steps, and compensates and deletes
    * those from `fromOrder` on. Both name steps by their `order`. `earlier` is set if the worker continues an earlier retry.
+   * `cleanup` names steps that ran because of the failure, which only a retry with `from` may pass.
    */
   readonly repair?:
     | {
         readonly failed?: readonly number[]
         readonly fromOrder?: number
         readonly earlier?: readonly number[]
+        readonly cleanup?: readonly string[] | undefined
       }
     | undefined
   /**
@@ -91,19 +98,40 @@ export interface RunRecord {
   readonly round?: number | undefined
   /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
-  /** When replays of the saga began to fail, how many have failed, why, and whether it was reported as stuck. */
+  /**
+   * When replays of the saga began to fail, how many have failed, why, and whether it was reported as stuck. `failed` lists
+   * the steps, by `order`, whose failure stops the replay, and which a retry reopens.
+   */
   readonly replayFailures?:
     | {
         readonly sinceMs: number
         readonly count: number
         readonly reason?: string
         readonly isStuck?: boolean
+        readonly failed?: readonly number[] | undefined
       }
     | undefined
-  /** The steps, by `order`, at which the function last waited. Until one of them returns, it runs code that has succeeded. */
-  readonly frontier?:
-    | { readonly generation: number | undefined; readonly orders: readonly number[] }
+  readonly frontier?: Frontier | undefined
+  /** The names of the classes in the `undoOn` of the parent, for a child that has no policy of its own. */
+  readonly undoOn?: readonly string[] | undefined
+  /** Set while a held run retries by itself: since when, how often it was held, and the `order` at which it fails. */
+  readonly holds?: { readonly sinceMs: number; readonly count: number; readonly at: number } | undefined
+  /**
+   * After a restart to `generation`: the generation and round of the keys of the steps in `steps`, by `hashOf` their name.
+   * Other steps keep the keys of the generation `base`.
+   */
+  readonly keptKeys?:
+    | {
+        readonly generation: number
+        readonly base: number
+        readonly steps: Readonly<Record<string, readonly [generation: number, round?: number]>>
+      }
     | undefined
+  /**
+   * Set while the run waits in the memory of a worker that keeps its claim. `dueAt` stays, because it locates the queue
+   * row. Its copy here shows whether an earlier release has moved the run since.
+   */
+  readonly inMemory?: { readonly untilMs: number; readonly dueAt: number } | undefined
   /** The step that a shutdown interrupted, and the end of its grace period if its handler had not returned. */
   readonly interrupted?:
     | { readonly step: string; readonly generation: number | undefined; readonly untilMs: number }
@@ -120,6 +148,21 @@ export interface RunRecord {
   readonly hasStaleSteps?: true | undefined
   /** The span that started the saga, as a W3C `traceparent`. The saga's steps belong to that trace. */
   readonly trace?: string
+}
+
+/** Where the function had stopped when the run last waited or was held; see `execution/stop-point.ts`. */
+export interface Frontier {
+  readonly generation: number | undefined
+  /** The recorded steps that it was waiting for, by `order`. */
+  readonly orders: readonly number[]
+  /** The steps that it had called, and that a shutdown kept from beginning. */
+  readonly next?: readonly string[] | undefined
+  /** Once a step has this `order`, the run has moved on. Earlier releases do not record it. */
+  readonly nextOrder?: number
+  /** Whether even a plain step may not be added before this point, because `catch` or `finally` may have run the last ones. */
+  readonly isStrict?: true | undefined
+  /** Whether an operator has accepted that changed code does not get back here. */
+  readonly isWaived?: true | undefined
 }
 
 export interface Parent {
@@ -144,7 +187,7 @@ export interface StepRecord {
   /** Set by `tx.confirm`, until a worker has given the step its place in the order of completions. */
   readonly isConfirmed?: true | undefined
   readonly beganAt: number
-  /** Whether it began before the replay had reached an earlier step with an `undo`, as one that new code inserts does. */
+  /** Whether it began before the replay was back where the run had stopped, as one that new code inserts does. */
   readonly isAdded?: boolean | undefined
   readonly endedAt?: number
   /**
@@ -231,7 +274,18 @@ export interface Failure {
   readonly name?: string
   readonly code?: string
   readonly details?: ErrorDetails | undefined
+  /** The name of the class in `undoOn` that the error belongs to. */
+  readonly listedAs?: string | undefined
+  /** Whether only an operator may retry the step, because its `onError` said `fail` or its result cannot be stored. */
+  readonly isFinal?: true | undefined
 }
+
+/** When a run that waits is due. */
+export const wakeAtOf = ({ dueAt, inMemory }: RunRecord): number =>
+  inMemory?.dueAt === dueAt ? inMemory.untilMs : dueAt
+
+export const nextOrderOf = (steps: ReadonlyMap<string, StepRecord>): number =>
+  Math.max(0, ...[...steps.values()].map(({ order }) => order + 1))
 
 export const identityOf = ({ runId, startedAt }: RunRecord): string => runId ?? `${startedAt}`
 
@@ -265,11 +319,17 @@ export const roundOf = ({ run, steps }: Progress, step: string): number | undefi
  */
 export const REPAIR_MARKER = '(held or repaired run: retry it when all workers have Dure 0.4)'
 
+/** The beginning of the name under which `steps.patched` is recorded. */
+export const PATCH_PREFIX = 'patched: '
+
 export const markRepaired = (saga: string, id: string): Operation => ({
   kind: 'put',
   key: rowKey(saga, 'log', id, REPAIR_MARKER),
   value: utf8('{}'),
 })
+
+export const describeCleanup = (steps: readonly string[]): string =>
+  `the function ran ${steps.join(', ')} after that failure, as in a catch or finally block, and a plain retry would keep what that did: retry with \`from\`, which repeats the steps from the one that you name, or cancel the run`
 
 export const awaitsRepair = ({ stuck, repair }: RunRecord): boolean =>
   stuck?.phase === 'running' && repair !== undefined && repair.fromOrder === undefined
@@ -312,9 +372,20 @@ const withGeneration = (name: string, generation = 0, round = 0): string =>
 
 /** The idempotency key of a step: the same on every attempt and in the compensation. */
 export const stepKey = (saga: string, id: string, step: string, progress: Progress): string =>
-  fitKey(
-    `${withGeneration(escapeColons(saga), progress.run.generation, roundOf(progress, step))}/${id}/${step}`,
-  )
+  fitKey(`${withGeneration(escapeColons(saga), ...keyVersionOf(progress, step))}/${id}/${step}`)
+
+/** The generation and the round in a step's key. After a restart, a step that was not compensated keeps those it had. */
+export function keyVersionOf(
+  progress: Progress,
+  step: string,
+): readonly [generation: number, round?: number] {
+  const { generation = 0, keptKeys } = progress.run
+  const round = roundOf(progress, step)
+  if (round) return [generation, round]
+  return keptKeys?.generation === generation
+    ? (keptKeys.steps[hashOf(step)] ?? [keptKeys.base])
+    : [generation]
+}
 
 /** The id of the child saga that a step starts. */
 export function childId({ id, step, generation, round }: Parent): string {
@@ -324,12 +395,13 @@ export function childId({ id, step, generation, round }: Parent): string {
 
 /** Decodes the `end` row of a saga. */
 export function readEnd(stored: Row, saga: string): StepEnd {
-  const { error, errorDetails, ...result } = readRecord<{
+  const { error, errorDetails, listedAs, ...result } = readRecord<{
+    readonly listedAs?: string
     readonly error?: string
     readonly errorDetails?: ErrorDetails
     readonly result?: unknown
   }>(stored, `the end of the saga ${saga}`)
-  return error === undefined ? result : { failed: { message: error, details: errorDetails } }
+  return error === undefined ? result : { failed: { message: error, details: errorDetails, listedAs } }
 }
 
 export const rowKey = (saga: string, part: Part, id = '', step?: string): Uint8Array =>

@@ -4,7 +4,9 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
+import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { possibleKeys, withdraw } from '../../queue/job-moves.ts'
 import { decodeJob, kindOf } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
@@ -27,6 +29,8 @@ import { awaitUpdateTurn } from './update-turns.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
 const ATTEMPTS_MAX = 100
+/** Long enough for another worker to recover a run whose worker has died. */
+const SUSPENSION_WAIT_MS = 20_000
 
 export interface RunCall extends CallOptions {
   /** Restricts the call to one run (see `identityOf`). Another run with the same id then counts as absent. */
@@ -208,7 +212,7 @@ export async function cancelSaga(
   return (await updateSaga(context, saga, id, call, decide, commit)) ?? false
 }
 
-/** Lets the workers try again to replay a stuck saga, because the code may have changed. */
+/** Resumes a stuck saga that is due: its code may have changed, or its outage may have ended. */
 export async function replayAgain(context: BlockContext, saga: string, id: string): Promise<void> {
   await updateSaga(context, saga, id, {}, ({ run: { stuck, ...run } }) => [
     stuck && run.dueAt <= context.runtime.clock.wallMs()
@@ -239,6 +243,7 @@ export async function skipStep(
   call?: RunCall,
 ): Promise<boolean> {
   const key = rowKey(saga, 'log', id, step)
+  await awaitSuspension(context, saga, id, call)
   const isSkipped = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const stored = await context.store.get(key, { signal: call?.signal, timeoutMs: call?.timeoutMs })
     if (!stored.exists || run.hasStaleSteps || run.phase === 'done' || run.phase === 'undone')
@@ -270,11 +275,44 @@ export async function skipStep(
   return isSkipped ?? false
 }
 
+/** If the run waits in the memory of a worker, asks that worker to suspend it, and waits until it has. */
+async function awaitSuspension(
+  context: BlockContext,
+  saga: string,
+  id: string,
+  call?: RunCall,
+): Promise<void> {
+  const { store, runtime } = context
+  const suspendUntil = Math.ceil(runtime.clock.wallMs()) + SUSPENSION_WAIT_MS
+  const signal = call?.signal ?? new AbortController().signal
+  let wasInMemory = false
+  for (let waitMs = SUSPENSION_WAIT_MS; waitMs > 0; waitMs = suspendUntil - runtime.clock.wallMs()) {
+    const from = await store.cursor({ signal })
+    const isClaimed = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
+      wasInMemory ||= isClaimed && run.inMemory !== undefined
+      const mustAsk = wasInMemory && isClaimed && (inbox.suspendUntil ?? 0) < suspendUntil
+      return [mustAsk ? { inbox: { ...inbox, suspendUntil } } : undefined, isClaimed]
+    })
+    if (!wasInMemory || !isClaimed) return
+    await waitForChange(context, rangeOfRow(rowKey(saga, 'run', id)), { from, waitMs, signal })
+  }
+}
+
 export function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: RunRecord } | undefined {
   const { stuck, ...rest } = run
   if (stuck === undefined) return undefined
+  const failed = run.replayFailures?.failed
   return {
-    run: { ...rest, phase: stuck.phase, replayFailures: undefined, retriedAt: runtime.clock.wallMs() },
+    run: {
+      ...rest,
+      phase: stuck.phase,
+      repair: run.repair ?? (failed && { failed }),
+      // Without a frontier, the repair sets one that leaves room for a fix of the failed steps.
+      frontier: run.repair?.failed?.length ? undefined : run.frontier,
+      replayFailures: undefined,
+      holds: undefined,
+      retriedAt: runtime.clock.wallMs(),
+    },
   }
 }
 

@@ -1,15 +1,19 @@
 import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../attempt/compensation.ts'
 import { failedStepsIn } from '../attempt/step-result.ts'
+import type { UndoOn } from '../attempt/undo-on.ts'
+import { hasLost } from '../execution/call-frame.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
-import { frontierOf, type ReplayFailure } from '../execution/replay-failure.ts'
+import type { ReplayFailure } from '../execution/replay-failure.ts'
 import { type ExecutionOptions, StepScheduler } from '../execution/step-scheduler.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
 import { jobsStep } from '../step/jobs-step.ts'
+import { Patches } from '../step/patched.ts'
 import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
 import { runStep } from '../step/run-step.ts'
@@ -18,7 +22,18 @@ import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } fr
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, type RunRecord, rootOf } from '../storage/saga-rows.ts'
 
-const METHODS = ['step', 'sleep', 'sleepUntil', 'receive', 'call', 'race', 'jobs', 'continueAsNew'] as const
+const METHODS = [
+  'step',
+  'sleep',
+  'sleepUntil',
+  'receive',
+  'call',
+  'race',
+  'jobs',
+  'continueAsNew',
+  'patched',
+] as const
+const NEXT_STEPS_MAX = 8
 
 /**
  * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
@@ -28,12 +43,14 @@ export class Execution implements Steps {
   readonly id: string
   readonly #scheduler: StepScheduler
   readonly #encodeInput: ExecutionOptions['encodeInput']
+  readonly #patches: Patches
   #continuation: Continuation | undefined
 
   constructor(context: BlockContext, journal: Journal, options: ExecutionOptions) {
     this.id = journal.claimed.id
     this.#encodeInput = options.encodeInput
     this.#scheduler = new StepScheduler(context, journal, options)
+    this.#patches = new Patches(this.#scheduler)
     // Bound, so that a saga function may destructure its `steps`.
     for (const name of METHODS) this[name] = this[name].bind(this) as never
   }
@@ -41,6 +58,10 @@ export class Execution implements Steps {
   /** The compensation, if any, of each step that this run has called, by step name. */
   get compensations(): ReadonlyMap<string, Compensation | undefined> {
     return this.#scheduler.compensations
+  }
+
+  get undoOn(): UndoOn | undefined {
+    return this.#scheduler.undoOn
   }
 
   /** The error that stopped this replay, if the saga is to be retried later instead of compensated. */
@@ -60,15 +81,44 @@ export class Execution implements Steps {
         (result) => this.#scheduler.inFlight.returned(result),
         (error) => this.#scheduler.retriesAfter(error) || this.#scheduler.inFlight.threw(error),
       )
-    const outcome = await this.#scheduler.inFlight.outcome
+    const outcome = this.#unlessInPast(await this.#scheduler.inFlight.outcome)
     this.#scheduler.timeline.close()
-    if (outcome.kind === 'threw' && !this.#scheduler.isReplayOnly)
-      await this.#scheduler.calls.interrupt(outcome.error)
-    if (outcome.kind === 'returned' && !this.#scheduler.isReplayOnly)
-      this.#scheduler.calls.returned((step) => this.isAsleep(step))
+    const isLive = !this.#scheduler.isReplayOnly && !this.#scheduler.isDryRun
+    if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)
+    if (outcome.kind === 'returned' && isLive) this.#scheduler.calls.returned((step) => this.isAsleep(step))
     this.#scheduler.calls.end()
     if (outcome.kind !== 'returned' || this.#continuation === undefined) return outcome
     return { kind: 'returned', result: this.#continuation }
+  }
+
+  /** Turns an outcome that would rewrite the run's past into a replay failure. */
+  #unlessInPast(outcome: Outcome): Outcome {
+    const scheduler = this.#scheduler
+    const change = scheduler.isInPast ? this.#changeOf(outcome) : undefined
+    if (change === undefined || !scheduler.failReplay(undefined, scheduler.stopPoint.step, change))
+      return outcome
+    return { kind: 'waits', untilMs: scheduler.nowMs(), for: [] }
+  }
+
+  #changeOf(outcome: Outcome): string | undefined {
+    switch (outcome.kind) {
+      case 'returned':
+        return this.#continuation === undefined ? 'returns' : 'calls continueAsNew'
+      case 'threw':
+        return this.isCancellation(outcome.error) ? undefined : `fails (${errorText(outcome.error)})`
+      case 'waits': {
+        const step = this.addedStep
+        // After the retry of an added step, the function may still get back.
+        return step && !outcome.isStopped && !outcome.hasRetry ? `begins the new step ${step}` : undefined
+      }
+      case 'lost':
+        return undefined
+    }
+  }
+
+  /** A new step that may not begin, because it is in the run's past. */
+  get addedStep(): string | undefined {
+    return [...this.#scheduler.deferred].find(({ frame }) => !hasLost(frame.branch))?.name
   }
 
   /** Whether the function has yet to get back to where an earlier run was. */
@@ -101,29 +151,44 @@ export class Execution implements Steps {
     }
   }
 
-  /** The frontier of a saga that now waits for these steps. It moves only once the function is past the previous one. */
-  nextFrontier(waits: readonly string[]): RunRecord['frontier'] {
-    const { journal } = this.#scheduler
-    const previous = frontierOf(journal)
-    if (previous.length > 0 && !previous.some(this.#scheduler.returnedSteps())) return journal.run.frontier
+  /** The frontier of a saga that now waits for these steps. It moves only once the function is back at the previous one. */
+  frontierAt(waits: readonly string[]): RunRecord['frontier'] {
+    const { journal, stopPoint, nextOrder } = this.#scheduler
+    if (!stopPoint.isReached && !stopPoint.isWaived) return journal.run.frontier
+    // A worker that stops may find the function between two steps, before it has continued from the previous point.
+    if (waits.length === 0 && !stopPoint.isPassed) return journal.run.frontier
+    const next = waits.filter((name) => !journal.steps.has(name)).slice(0, NEXT_STEPS_MAX)
     return {
       generation: journal.run.generation,
       orders: waits.flatMap((name) => journal.steps.get(name)?.order ?? []),
+      next: next.length > 0 ? next : undefined,
+      nextOrder,
     }
   }
 
-  /**
-   * Prepares to hold the run after this error. Returns the failed steps that a retry reopens, by `order`: those that
-   * caused the error, and those that the function has not handled.
-   */
-  async prepareHold(error: unknown): Promise<number[]> {
-    const { journal, aborted, handledFailures } = this.#scheduler
-    // An aborted attempt may have had its effect, so its step needs a record to keep its key and its order.
+  /** Checks again whether the run may stay in memory. */
+  reconsider(): void {
+    this.#scheduler.inFlight.settle()
+  }
+
+  /** Makes the run wait for a write of its worker. If that fails, the run ends as `lost`. */
+  track(write: () => Promise<void>): Promise<void> {
+    return this.#scheduler.inFlight.track(write)
+  }
+
+  /** Prepares to hold the run. An aborted attempt may have had its effect, so its step needs a record to keep its key and its order. */
+  async recordAborted(): Promise<void> {
+    const { journal, aborted } = this.#scheduler
     for (const [name, record] of aborted) {
       const stored = journal.steps.get(name)
       if (stored === undefined || stored.keyUsedAt !== record.keyUsedAt)
         await journal.write(name, { ...(stored ?? record), keyUsedAt: record.keyUsedAt })
     }
+  }
+
+  /** The failed steps that a retry reopens, by `order`: those that caused the error, and those that the function has not handled. */
+  stepsToReopen(error: unknown): number[] {
+    const { journal, handledFailures } = this.#scheduler
     const causes = new Set(failedStepsIn(error))
     const failed = [...journal.steps].filter(([, record]) => hasFailed(record))
     const open = new Set(
@@ -206,6 +271,10 @@ export class Execution implements Steps {
   // Implements `steps.jobs`. The result is typed `never` here, because the overloads in `Steps` give it its real type.
   jobs(name: string, queue: unknown, inputs: readonly unknown[], options: JobsOptions = {}): Promise<never> {
     return jobsStep(this.#scheduler, { name, queue, inputs, options }) as Promise<never>
+  }
+
+  patched(name: string): Promise<boolean> {
+    return this.#patches.isPatched(name)
   }
 
   continueAsNew(input?: unknown): Promise<never> {

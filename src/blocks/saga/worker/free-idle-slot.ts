@@ -20,13 +20,15 @@ export function freeSlotIfIdle(
   context: BlockContext,
   execution: Execution,
   { claimed, run }: Journal,
+  isWaitingInMemory: () => boolean,
 ): () => void {
   const { runtime } = context
   const idleMs = run.phase === 'undoing' ? REPLAY_IDLE_MS : IDLE_MS
   const check = (): void => {
     if (claimed.signal.aborted) return execution.stop()
-    if (execution.idleMs < idleMs) {
-      timer = runtime.timer(idleMs - execution.idleMs, check)
+    const leftMs = isWaitingInMemory() ? idleMs : idleMs - execution.idleMs
+    if (leftMs > 0) {
+      timer = runtime.timer(leftMs, check)
       return
     }
     claimed.freeSlot()

@@ -260,11 +260,11 @@ function withOutcomes(
 
 function endOf(
   job: string,
-  { result, error, details, ended, lost, isUnstorable }: Callback['outcome'],
+  { result, error, details, ended, lost, isUnstorable, listedAs }: Callback['outcome'],
 ): JobEnd {
   if (lost !== undefined) {
     const message = `${job} is done, but its result could not be kept: ${lost}`
-    return isUnstorable ? { failed: { message, code: 'invalid' } } : { lost: message }
+    return isUnstorable ? { failed: { message, code: 'invalid', isFinal: true } } : { lost: message }
   }
   if (error === undefined) return { result }
   const how = {
@@ -272,5 +272,5 @@ function endOf(
     cancelled: `was cancelled: ${error}`,
     expired: 'expired before its first attempt',
   }[ended ?? 'failed']
-  return { failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details } }
+  return { failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details, listedAs } }
 }

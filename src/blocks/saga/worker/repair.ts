@@ -12,7 +12,15 @@ import {
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
-import { hasFailed, isRepeated, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import {
+  type Frontier,
+  hasFailed,
+  isRepeated,
+  type JobsRecord,
+  NEVER,
+  nextOrderOf,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
 
 const LOOKUPS_AT_ONCE = 32
 
@@ -53,9 +61,25 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
     [...steps].flatMap(([name, record]) =>
       hasFailed(record) || reported.has(endMessage(name)) ? record.order : [],
     )
-  const nextOrder = Math.max(0, ...[...steps.values()].map(({ order }) => order + 1))
-  await journal.writeRun({ ...run, repair: undefined, repaired: { nextOrder, earlier }, frontier: undefined })
+  const nextOrder = nextOrderOf(steps)
+  const frontier = run.frontier ?? frontierBefore(journal, failed)
+  await journal.writeRun({ ...run, repair: undefined, repaired: { nextOrder, earlier }, frontier })
   return undefined
+}
+
+/** An operator retries with a fix, which may replace the steps that failed. So the replay only has to get past the earlier ones. */
+function frontierBefore({ run, steps }: Journal, failed: ReadonlySet<number>): Frontier {
+  const firstFailed = Math.min(...failed)
+  const earlier = [...steps.values()].filter(
+    ({ order, inside, isAdded }) => order < firstFailed && !inside && !isAdded,
+  )
+  const previous = earlier.length === 0 ? [] : [Math.max(...earlier.map(({ order }) => order))]
+  return {
+    generation: run.generation,
+    orders: [...previous, ...failed],
+    nextOrder: nextOrderOf(steps),
+    isWaived: earlier.length === 0 || undefined,
+  }
 }
 
 /** Returns the fields with which a step adds its unsuccessful jobs again, or undefined while one may still succeed. */

@@ -1,4 +1,3 @@
-import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
@@ -11,6 +10,7 @@ import type { ClaimedJob } from '../../queue/claim/claim-writer.ts'
 import { dequeue } from '../../queue/job-moves.ts'
 import type { ClaimedSaga } from '../storage/journal.ts'
 import { LOSS_CAUSES } from '../storage/journal.ts'
+import { putRun } from '../storage/run-index.ts'
 import { enqueueSaga, queueOf, readRun, rowKey } from '../storage/saga-rows.ts'
 import { withKeyTargets } from '../storage/used-id.ts'
 import type { SagaDefinition } from './saga-definition.ts'
@@ -25,6 +25,7 @@ export class SagaClaim implements ClaimedSaga {
   readonly claim: Comparison
   readonly task: BackgroundTask
   readonly isRecovered: boolean
+  readonly isLimited: boolean
   readonly losses: number
   readonly graceMs: number
   readonly keyTargets = new Set<string>()
@@ -36,6 +37,10 @@ export class SagaClaim implements ClaimedSaga {
   readonly signal: AbortSignal = this.#controller.signal
   readonly #slot = withResolvers<void>()
   readonly #end = withResolvers<void>()
+  readonly #acquireSlot: () => Promise<() => void>
+  /** Frees the slot that the saga has regained after a wait in memory. */
+  #freeRegained: (() => void) | undefined
+  #hasEnded = false
   #isReleasing = false
   readonly #onLost = (): void => this.#controller.abort(this.#job.lease.signal.reason)
 
@@ -44,7 +49,10 @@ export class SagaClaim implements ClaimedSaga {
     { name, version, graceMs }: SagaDefinition,
     job: ClaimedJob,
     task: BackgroundTask,
+    acquireSlot: () => Promise<() => void>,
   ) {
+    this.#acquireSlot = acquireSlot
+    this.isLimited = job.slot !== undefined
     this.#context = context
     this.#job = job
     this.#queue = queueOf(name, version)
@@ -74,6 +82,12 @@ export class SagaClaim implements ClaimedSaga {
 
   freeSlot(): void {
     this.#slot.resolve()
+    this.#freeRegained?.()
+  }
+
+  async regainSlot(): Promise<void> {
+    this.#freeRegained = await this.#acquireSlot()
+    if (this.#hasEnded) this.freeSlot()
   }
 
   /**
@@ -83,7 +97,8 @@ export class SagaClaim implements ClaimedSaga {
   end(): void {
     if (this.#isReleasing) return
     this.#job.lease.signal.removeEventListener('abort', this.#onLost)
-    this.#slot.resolve()
+    this.#hasEnded = true
+    this.freeSlot()
     this.#end.resolve()
   }
 
@@ -137,11 +152,12 @@ export class SagaClaim implements ClaimedSaga {
         operations: [
           ...this.leave(),
           ...enqueueSaga(saga, id, run, runtime.clock.wallMs()),
-          {
-            kind: 'put',
-            key,
-            value: utf8(JSON.stringify(withKeyTargets({ ...run, interrupted }, this.keyTargets))),
-          },
+          ...putRun(
+            saga,
+            id,
+            withKeyTargets({ ...run, interrupted, inMemory: undefined }, this.keyTargets),
+            run,
+          ),
         ],
       })
       if (result.committed || result.found[0] !== claim.version) return

@@ -1,6 +1,7 @@
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { PerKey } from '../../queue/keys/key-limits.ts'
+import type { ErrorClass } from '../attempt/undo-on.ts'
 import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import type { Steps } from '../steps.ts'
 
@@ -8,10 +9,21 @@ import type { Steps } from '../steps.ts'
 export type OnSagaError = (error: unknown) => AfterSagaError | Promise<AfterSagaError>
 export type AfterSagaError = 'stuck' | 'undo' | undefined
 
-/** One version of a saga, with the options of the worker that runs it. */
-export interface SagaDefinition {
+/** One version of a saga. */
+export interface SagaCode {
   readonly name: string
   readonly version: number
+  readonly schema: StandardSchema<unknown> | undefined
+  readonly body: (steps: Steps, input: unknown) => unknown
+  readonly encodeInput: ExecutionOptions['encodeInput']
+  readonly onError: OnSagaError | undefined
+  readonly undoOn: readonly ErrorClass[] | undefined
+}
+
+/** A saga with the options of the worker that runs it. */
+export interface SagaDefinition extends SagaCode {
+  /** Whether Dure runs the saga for another block. `dure.close` does not wait for it, so its runs never wait in memory. */
+  readonly isInternal: boolean
   readonly keepMs: number
   /** Overrides `keepMs` for a top-level run, given its stored input. */
   readonly keepMsOf: ((input: unknown) => number | undefined) | undefined
@@ -20,9 +32,5 @@ export interface SagaDefinition {
   /** Whether the function is replayed after each step, to check that it is deterministic. */
   readonly replaysEachStep: boolean
   readonly graceMs: number
-  readonly schema: StandardSchema<unknown> | undefined
-  readonly body: (steps: Steps, input: unknown) => unknown
-  readonly encodeInput: ExecutionOptions['encodeInput']
-  readonly onError: OnSagaError | undefined
   readonly onTrouble: OnTrouble | undefined
 }

@@ -5,32 +5,32 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { reportTrouble } from '../../core/monitor.ts'
+import { logOf, reportTrouble } from '../../core/monitor.ts'
 import {
   compensateSteps,
+  findMissingCompensation,
   isRewinding,
-  missingCompensation,
   stepsToCompensate,
 } from '../attempt/compensation.ts'
-import { whenReturned } from '../attempt/step-attempt.ts'
-import { encodeReturned, type Returned } from '../attempt/step-result.ts'
+import type { Returned } from '../attempt/step-result.ts'
 import type { Outcome } from '../execution/in-flight.ts'
 import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
-import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import type { Continuation } from '../step/continue-as-new.ts'
-import type { Steps } from '../steps.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { type ClaimedSaga, Journal, LOSS_CAUSES } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
-import { blocksCompensation, NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
+import { blocksCompensation, NEVER, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
-import { Execution } from './execution.ts'
+import type { Execution } from './execution.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
+import { HeldRuns } from './held-runs.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { repairJournal } from './repair.ts'
+import { REPLAY_MS, type Replayed, type Replayer, replayCompensations, replayerOf } from './replay.ts'
+import { type ResidentRun, ResidentRuns } from './resident-runs.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { StuckSagas } from './stuck-sagas.ts'
 import { keepIndexComplete } from './verify-index.ts'
@@ -40,16 +40,8 @@ import { keepIndexComplete } from './verify-index.ts'
  * crashes them.
  */
 const LOST_CLAIMS_MAX = 20
-const WAITS_SHOWN_MAX = 5
-/** How long a replay may take to reach the steps that need compensation. */
-const REPLAY_MS = 10_000
 /** How often a retry checks whether the jobs of its failed step have ended. */
 const JOBS_POLL_MS = 1_000
-
-interface Replayed {
-  readonly compensations: Execution['compensations']
-  readonly failed?: { readonly error: unknown } | undefined
-}
 
 /** Runs each claimed saga until the saga ends or has nothing to do but wait, and then releases the claim. */
 export class SagaRunner {
@@ -59,7 +51,10 @@ export class SagaRunner {
   readonly #definition: SagaDefinition
   readonly #eagerStarts: ReadonlyMap<string, EagerStart>
   readonly #ended: EndedSagas
+  readonly #code: Replayer
   readonly #stuck: StuckSagas
+  readonly #held: HeldRuns
+  readonly #residents: ResidentRuns
   readonly #journals = new JournalCache()
   #isStopped = false
 
@@ -74,6 +69,9 @@ export class SagaRunner {
     this.#definition = definition
     this.#eagerStarts = eagerStarts
     this.#stuck = new StuckSagas(context, definition)
+    this.#code = replayerOf(context, definition)
+    this.#held = new HeldRuns(context, definition, this.#stuck)
+    this.#residents = new ResidentRuns(context, definition)
     closed.addEventListener('abort', () => this.#stuck.clearHealth())
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(closed)
@@ -83,6 +81,11 @@ export class SagaRunner {
   /** Reports ended children to their parents, resumes the stuck sagas that are due, and removes expired ones. */
   async processDue(): Promise<void> {
     await this.#ended.processDue()
+  }
+
+  /** Suspends the runs that wait in memory, and lets no other wait there. */
+  suspendWaiting(): void {
+    this.#residents.close()
   }
 
   /** Begins no further step. Each saga is suspended, for other workers to resume, once its running steps have ended. */
@@ -127,32 +130,34 @@ export class SagaRunner {
     const recorded = [...journal.steps]
       .filter(([, { inside, order }]) => inside === undefined && order >= requiredFrom)
       .map(([name]) => name)
-    const execution = this.#newExecution(journal, {
+    using resident = this.#residents.admit(journal, () => execution)
+    const execution: Execution = this.#code.create(journal, {
       isStepwise: replaysEachStep,
       isRetried: (error) => !replaysEachStep || originOf(error) === 'transient',
+      residency: resident,
     })
-    let outcome = await this.#execute(execution, journal)
+    let outcome = await this.#execute(execution, journal, resident)
     if (outcome.kind === 'waits' && execution.replayFailure)
-      return this.#stuck.retryReplay(journal, execution.replayFailure)
+      return this.#stuck.retryReplay(journal, execution.replayFailure, execution)
     if (replaysEachStep) outcome = await this.#checkDeterminism(journal, execution, recorded, outcome)
     switch (outcome.kind) {
       case 'lost':
         throw outcome.error
-      case 'waits':
+      case 'waits': {
         if (replaysEachStep && !this.#isStopped && outcome.untilMs <= this.#context.runtime.clock.wallMs())
           return false
-        // A worker that is stopping suspends the function wherever it is, which says nothing about where it must wait.
-        return this.#suspend(
-          journal,
-          { ...outcome, untilMs: Math.min(outcome.untilMs, execution.reofferAtMs) },
-          this.#isStopped ? journal.run.frontier : execution.nextFrontier(outcome.for),
-        )
+        // A run that a shutdown finds waiting in memory has nothing to do before its time.
+        const untilMs = (outcome.isStopped ? resident?.undisturbedUntilMs : undefined) ?? outcome.untilMs
+        const waits = { ...outcome, untilMs: Math.min(untilMs, execution.reofferAtMs) }
+        return this.#suspend(journal, waits, execution.frontierAt(outcome.for))
+      }
       case 'returned':
         return this.#complete(journal, execution, outcome.result as Returned | Continuation)
       case 'threw': {
+        await resident?.resume()
         const isCancelled = execution.isCancellation(outcome.error)
-        if (!isCancelled && (await this.#stuck.hold(journal, execution, outcome.error))) return true
-        await this.#beginCompensation(journal, outcome.error, isCancelled)
+        if (!isCancelled && (await this.#held.hold(journal, execution, outcome.error))) return true
+        await this.#beginCompensation(journal, execution, outcome.error)
         // A cancellation may interrupt the replay before the function has the results that its compensations use.
         return this.#compensate(journal, isCancelled && execution.isBehind ? undefined : execution)
       }
@@ -168,7 +173,8 @@ export class SagaRunner {
     })
   }
 
-  async #beginCompensation(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
+  async #beginCompensation(journal: Journal, execution: Execution, error: unknown): Promise<void> {
+    const isCancelled = execution.isCancellation(error)
     const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
     await journal.writeRun({
       ...journal.run,
@@ -177,10 +183,11 @@ export class SagaRunner {
       scopesUndo: true,
       error: errorText(error),
       errorDetails: details,
+      listedAs: execution.undoOn?.match(error, journal.steps),
       replayFailures: undefined,
     })
     if (isCancelled) return
-    const { name, onTrouble } = this.#definition
+    const { name, onError, onTrouble, isInternal } = this.#definition
     const where = `saga ${name}/${journal.claimed.id}`
     reportTrouble(this.#context, onTrouble, {
       kind: 'handler-error',
@@ -188,6 +195,11 @@ export class SagaRunner {
       error,
       summary: 'failed, and is being compensated',
     })
+    if (isInternal || onError !== undefined || execution.undoOn !== undefined) return
+    logOf(this.#context).warnOnce(
+      { event: 'undo-on-missing', where: `saga ${name}` },
+      `saga ${name}: every uncaught error compensates a run, even an outage or a bug. List the business errors in the option undoOn, so that other errors hold the run and are retried`,
+    )
   }
 
   /**
@@ -208,7 +220,7 @@ export class SagaRunner {
     const isBehind = [...journal.steps.values()].some(({ beganAt }) => beganAt > nowMs)
     let error = outcome.kind === 'waits' && !isBehind ? findNondeterminism({ recorded, called }) : undefined
     if (outcome.kind === 'returned') {
-      const again = this.#newExecution(journal, { replayed: [] })
+      const again = this.#code.create(journal, { replayed: [] })
       const second = await Promise.race([
         this.#execute(again, journal),
         pause(this.#context.runtime, REPLAY_MS),
@@ -226,83 +238,18 @@ export class SagaRunner {
     return error === undefined ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
-  #newExecution(journal: Journal, options: Omit<ExecutionOptions, 'encodeInput'>): Execution {
-    return new Execution(this.#context, journal, { ...options, encodeInput: this.#definition.encodeInput })
-  }
-
-  async #execute(execution: Execution, journal: Journal): Promise<Outcome> {
-    const { saga, id } = journal.claimed
-    const { input } = readRecord<{ readonly input?: unknown }>(
-      { value: journal.input },
-      `the input of ${saga}/${id}`,
-    )
+  /** Runs the function as the current execution of its saga, which receives its messages and is stopped with the worker. */
+  async #execute(execution: Execution, journal: Journal, resident?: ResidentRun): Promise<Outcome> {
+    const { id } = journal.claimed
     this.running.set(id, execution)
     if (this.#isStopped) execution.stop()
-    const stopWatching = freeSlotIfIdle(this.#context, execution, journal)
-    const { body, schema } = this.#definition
-    const run = (steps: Steps): unknown =>
-      schema === undefined
-        ? body(steps, input)
-        : execution.readInput(schema, input).then((read) => body(steps, read))
-    const outcome = await execution.run((steps) =>
-      whenReturned(run(steps), (result) => encodeReturned(this.#context, saga, result)),
-    )
-    stopWatching()
-    if (this.running.get(id) === execution) this.running.delete(id)
-    return outcome
-  }
-
-  /**
-   * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
-   * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
-   * replay skips such steps.
-   */
-  async #replay(journal: Journal, skipped?: readonly string[]): Promise<Replayed> {
-    const needed = stepsToCompensate(journal)
-      .filter(([, { inside }]) => inside === undefined)
-      .map(([name]) => name)
-    const execution = this.#newExecution(journal, {
-      replayed: needed,
-      skipped,
-      isRetried: (error) => originOf(error) === 'transient',
-    })
-    if (needed.length === 0) return { compensations: execution.compensations }
-    const isEnough = new AbortController()
-    const outcome = await Promise.race([
-      this.#execute(execution, journal),
-      execution.replayed,
-      pause(this.#context.runtime, REPLAY_MS, isEnough.signal),
-    ])
-    isEnough.abort()
-    // Stopping the replay releases the locks that the saga function has taken, which the compensations may need.
-    execution.stop()
-    const { compensations } = execution
-    const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
-    if (failed === undefined && execution.isInLock) {
-      const error = new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`)
-      return { compensations, failed: { error } }
+    const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () => resident?.isWaiting === true)
+    try {
+      return await this.#code.execute(execution, journal)
+    } finally {
+      stopWatching()
+      if (this.running.get(id) === execution) this.running.delete(id)
     }
-    const missing = needed.filter((name) => !compensations.has(name))
-    if (skipped || missing.length === 0 || execution.replayFailure) return { compensations, failed }
-    const called = [...compensations.keys()]
-    // A function that has not thrown has handled the failures of its steps, and must do so again.
-    const blocking = called.filter((name) => {
-      const record = journal.steps.get(name)
-      return blocksCompensation(record) && (failed !== undefined || record?.end === undefined)
-    })
-    const isAtAddedStep =
-      !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
-    if (blocking.length === 0 && !isAtAddedStep) return { compensations, failed }
-    const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
-    // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
-    const unhandled = blocking.filter((name) => !execution.hasHandledFailure(name))
-    let second = await this.#replay(journal, unhandled)
-    if (unhandled.length < blocking.length && !isUseful(second))
-      second = await this.#replay(journal, blocking)
-    // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
-    if (!isUseful(second)) return { compensations, failed: second.failed ?? failed }
-    // Only the first replay reaches the steps that handle a skipped failure.
-    return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
   }
 
   async #complete(
@@ -310,10 +257,8 @@ export class SagaRunner {
     execution: Execution,
     returned: Returned | Continuation,
   ): Promise<boolean> {
-    const forgotten = stepsToCompensate(journal).find(
-      ([name, { inside }]) => inside === undefined && execution.compensations.get(name) === undefined,
-    )
-    if (forgotten !== undefined) return this.#stuck.awaitCode(journal, missingCompensation(...forgotten))
+    const forgotten = findMissingCompensation(journal, execution.compensations)
+    if (forgotten !== undefined) return this.#stuck.awaitCode(journal, forgotten.reason)
     if ('error' in returned)
       return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)
     if ('nextInput' in returned) return startNextGeneration(this.#context, journal, returned.nextInput)
@@ -331,7 +276,12 @@ export class SagaRunner {
     const needed = stepsToCompensate(journal)
     const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
     const { compensations, failed }: Replayed =
-      isEnough && execution !== undefined ? execution : await this.#replay(journal)
+      isEnough && execution !== undefined
+        ? execution
+        : await replayCompensations(
+            { ...this.#code, execute: (each) => this.#execute(each, journal) },
+            journal,
+          )
     const undone = await compensateSteps(this.#context, journal, compensations)
     if (
       undone.kind === 'stuck' &&
@@ -351,8 +301,8 @@ export class SagaRunner {
     if (undone.kind === 'stuck') return this.#stuck.awaitOperator(journal, undone.reason, undone.error)
     if (undone.kind === 'waits') return this.#suspend(journal, undone)
     if (isRewinding(journal)) return this.#repair(journal)
-    const { error, errorDetails: details } = journal.run
-    return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
+    const { error, errorDetails: details, listedAs } = journal.run
+    return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details, listedAs })))
   }
 
   async #suspend(

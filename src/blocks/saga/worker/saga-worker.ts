@@ -75,6 +75,8 @@ export class SagaWorker implements ClaimRunner, Shutdown {
 
   /** Messages and the outcomes of children and jobs are delivered first, because they make their sagas due. */
   async ifIdle(): Promise<string | undefined> {
+    // The worker is about to close, and what waits in memory would hide the messages that are due.
+    this.#runner.suspendWaiting()
     if (this.#claims.size > 0) return undefined
     await this.#runner.processDue()
     await deliverIncoming(this.#context, this.#definition.name, {})
@@ -170,7 +172,9 @@ export class SagaWorker implements ClaimRunner, Shutdown {
 
   /** Runs a claimed saga. Resolves when it frees its slot, which an idle saga does before its claim ends. */
   async run(job: ClaimedJob, slot: Slot): Promise<void> {
-    const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing)
+    const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing, () =>
+      this.loop.acquireSlot(),
+    )
     this.#claims.add(claimed)
     void claimed.ended.then(() => this.#claims.delete(claimed))
     if (this.#releaseReason !== undefined) void claimed.release(this.#releaseReason)

@@ -1,15 +1,11 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
-import { described } from '../../../foundation/text/described.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
-import { describeKeyExpiry } from '../attempt/step-keys.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
-import { markRepaired, NEVER, type RunRecord } from '../storage/saga-rows.ts'
-import { callOnError } from './call-on-error.ts'
+import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { SagaTask } from './saga-task.ts'
@@ -17,7 +13,7 @@ import { SagaTask } from './saga-task.ts'
 /** How often a saga that is stuck in a replay is offered to the workers again. */
 const REPLAY_INTERVAL_MS = 60_000
 
-type Definition = Pick<SagaDefinition, 'name' | 'onError' | 'onTrouble'>
+type Definition = Pick<SagaDefinition, 'name' | 'onTrouble'>
 
 /** Releases and reports the sagas that this worker cannot continue. Methods return false if the inbox has changed. */
 export class StuckSagas {
@@ -32,13 +28,18 @@ export class StuckSagas {
     this.#health = new SagaTask(context, definition, 'replay its sagas')
   }
 
-  /** Retries a failed replay with backoff. The saga is stuck after 5 attempts, or after a day of transient errors. */
-  retryReplay(journal: Journal, failure: ReplayFailure): Promise<boolean> {
+  /**
+   * Retries a failed replay with backoff. The saga is stuck after 5 attempts, or after a day of transient errors. If the
+   * code has changed its past, it is stuck at once.
+   */
+  retryReplay(journal: Journal, failure: ReplayFailure, execution?: Execution): Promise<boolean> {
     const { run, claimed } = journal
     const { runtime } = this.#context
     const nowMs = runtime.clock.wallMs()
     const { error, step = 'input' } = failure
     const reason = describeReplayFailure(failure)
+    if (failure.change !== undefined)
+      return this.awaitCode(journal, reason, error, execution?.stepsToReopen(error))
     const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
     const count = (run.replayFailures?.count ?? 0) + 1
     const isExhausted =
@@ -61,12 +62,27 @@ export class StuckSagas {
   }
 
   /** Marks a saga as stuck until a worker can replay it. It is reported once, however often the replay fails. */
-  async awaitCode(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
+  async awaitCode(
+    journal: Journal,
+    reason: string,
+    cause?: unknown,
+    failed: readonly number[] = [],
+  ): Promise<boolean> {
     const { runtime } = this.#context
     const nowMs = Math.ceil(runtime.clock.wallMs())
     const { sinceMs = nowMs, count = 1, isStuck = false } = journal.run.replayFailures ?? {}
-    const replayFailures = { sinceMs, count, reason, isStuck: true }
-    const run = { ...this.#stuck(journal, reason, cause), dueAt: nowMs + REPLAY_INTERVAL_MS, replayFailures }
+    const replayFailures = {
+      sinceMs,
+      count,
+      reason,
+      isStuck: true,
+      failed: failed.length > 0 ? failed : undefined,
+    }
+    const run = {
+      ...asStuck(this.#context, journal, reason, cause),
+      dueAt: nowMs + REPLAY_INTERVAL_MS,
+      replayFailures,
+    }
     if (!(await journal.release(run))) return false
     if (!isStuck) this.report(journal.claimed.id, reason, cause, 'a worker can replay it')
     // Another worker may resume the saga, so this one is healthy again when its replays have stopped failing.
@@ -78,39 +94,9 @@ export class StuckSagas {
   }
 
   async awaitOperator(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
-    const isReleased = await journal.release(this.#stuck(journal, reason, cause))
+    const isReleased = await journal.release(asStuck(this.#context, journal, reason, cause))
     if (isReleased) this.report(journal.claimed.id, reason, cause)
     return isReleased
-  }
-
-  /** Holds a failed run if `onError` asks for that. Returns false if the run is to be compensated instead. */
-  async hold(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
-    const { saga, id } = journal.claimed
-    let reason = errorText(error)
-    try {
-      const action = (await callOnError(this.#context, this.#definition, error)) ?? 'undo'
-      if (action === 'undo') return false
-      if (action !== 'stuck') reason += ` (onError returned ${described(action)}: return 'stuck' or 'undo')`
-    } catch (thrown) {
-      // A compensation cannot be taken back, so a faulty `onError` holds the run.
-      reason += ` (onError threw: ${errorText(thrown)})`
-    }
-    const failed = await execution.prepareHold(error)
-    reason += describeKeyExpiry(journal, failed)
-    // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
-    const earlier = new Set(journal.run.repaired?.earlier)
-    const isRetried = failed.length > 0 && failed.every((order) => earlier.delete(order))
-    const dueAt = Math.ceil(this.#context.runtime.clock.wallMs())
-    const next = isRetried
-      ? { ...journal.run, dueAt, repair: { failed, earlier: [...earlier] } }
-      : { ...this.#stuck(journal, reason, error), repair: { failed } }
-    const run = { ...next, replayFailures: undefined }
-    while (journal.inbox.cancel === undefined) {
-      if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
-      if (!isRetried) this.report(id, reason, error)
-      return true
-    }
-    return false
   }
 
   report(
@@ -134,10 +120,16 @@ export class StuckSagas {
     this.#health.restore()
     this.#health.close()
   }
+}
 
-  #stuck({ run }: Journal, reason: string, cause: unknown): RunRecord {
-    const phase = run.phase === 'undoing' ? 'undoing' : 'running'
-    const details = cause === undefined ? undefined : errorDetails(cause, this.#context.runtime)
-    return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
-  }
+/** The state of a run that is stuck until an operator acts. */
+export function asStuck(
+  { runtime }: BlockContext,
+  { run }: Journal,
+  reason: string,
+  cause: unknown,
+): RunRecord {
+  const phase = run.phase === 'undoing' ? 'undoing' : 'running'
+  const details = cause === undefined ? undefined : errorDetails(cause, runtime)
+  return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
 }

@@ -16,7 +16,9 @@ import {
 // test/engines/postgres-views.system.test.ts checks that they match.
 
 const IS_VALID = `jsonb_typeof(run->'phase') = 'string'`
-const DUE_MS = msSql(`run->'dueAt'`)
+const DUE_MS = msSql(
+  `case when run->'inMemory'->'dueAt' = run->'dueAt' then run->'inMemory'->'untilMs' else run->'dueAt' end`,
+)
 const IS_WAITING = `run->>'phase' in ('running', 'undoing') and jsonb_typeof(run->'waitsFor') = 'array' and ${DUE_MS} > ${NOW_MS}`
 const PARENT = `coalesce(run->'owner', run->'parent')`
 
@@ -36,7 +38,7 @@ export const sagaRunsViewSql = (schema: string): string =>
     else 'the row is malformed: something other than Dure wrote it' end as error,
   case when ${IS_WAITING} then array(select jsonb_array_elements_text(run->'waitsFor')) else '{}' end as waits_for,
   ${timeSql(msSql(`run->'startedAt'`))} as started_at,
-  case when ${IS_WAITING} then ${timeSql(`nullif(${DUE_MS}, ${NEVER_MS})`)} end as due_at,
+  case when ${IS_WAITING} or run->>'phase' = 'stuck' then ${timeSql(`nullif(${DUE_MS}, ${NEVER_MS})`)} end as due_at,
   ${timeSql(msSql(`run->'endedAt'`))} as ended_at,
   ${PARENT}->>'saga' as parent_saga,
   ${PARENT}->>'id' as parent_id

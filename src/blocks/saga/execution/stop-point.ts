@@ -1,0 +1,89 @@
+import type { Journal } from '../storage/journal.ts'
+import { type Frontier, PATCH_PREFIX, type StepRecord } from '../storage/saga-rows.ts'
+
+/**
+ * Follows a replay until it is back where the run had stopped. Until then the function runs code that belongs to the run's
+ * past, and only changed code can fail, end or begin a new wait there.
+ *
+ * The point is the latest recorded step, and the steps of the stored `Frontier` unless the run has moved on since. Steps
+ * that were added in the run's past do not count.
+ */
+export class StopPoint {
+  /** Whether an operator has accepted that the function does not get back. */
+  readonly isWaived: boolean
+  readonly isStrict: boolean
+  readonly #steps: Journal['steps']
+  /** The steps that the run was waiting for. */
+  readonly #awaited: ReadonlySet<string>
+  /** Steps without a record that the run was about to begin. */
+  readonly #next: ReadonlySet<string>
+  /** The latest step, unless the run still waits for it. New code may have removed it. */
+  readonly #optional: string | undefined
+  readonly #uncalled = new Set<string>()
+  /** The calls of steps that were not recorded when the replay started, until they return. */
+  readonly #added = new Set<string>()
+  #hasContinued: boolean
+
+  constructor({ run, steps }: Journal) {
+    const own = [...steps].filter(([, { inside }]) => inside === undefined)
+    let latest: readonly [string, StepRecord] | undefined
+    for (const step of own) if (!step[1].isAdded && step[1].order >= (latest?.[1].order ?? 0)) latest = step
+    const frontier = isCurrent(run.frontier, run.generation, latest?.[1]) ? run.frontier : undefined
+    const orders = new Set(frontier?.orders)
+    const awaited = own.filter(([, { order }]) => orders.has(order))
+    const interrupted = run.interrupted?.generation === run.generation ? run.interrupted?.step : undefined
+    const next = [...(frontier?.next ?? []), ...(interrupted === undefined ? [] : [interrupted])]
+    this.#steps = steps
+    this.#awaited = new Set(awaited.map(([name]) => name))
+    this.#next = new Set(next.filter((name) => !steps.has(name)))
+    for (const [name, { end }] of awaited) if (end === undefined) this.#uncalled.add(name)
+    this.#optional = latest === undefined || this.#uncalled.has(latest[0]) ? undefined : latest[0]
+    if (this.#optional !== undefined) this.#uncalled.add(this.#optional)
+    this.isWaived = frontier?.isWaived === true
+    this.isStrict = frontier?.isStrict === true
+    this.#hasContinued = this.#awaited.size + this.#next.size === 0
+  }
+
+  /** Whether the function is back. It may then begin waits, and return. */
+  get isReached(): boolean {
+    return this.#uncalled.size === 0
+  }
+
+  /** Whether the function may also throw. Until a step that it was waiting for returns, it runs code that has succeeded. */
+  get isPassed(): boolean {
+    return this.isReached && this.#hasContinued
+  }
+
+  /** The step that the function has yet to get past. */
+  get step(): string | undefined {
+    return [...this.#uncalled, ...this.#awaited, ...this.#next][0]
+  }
+
+  called(name: string): void {
+    if (this.isPassed) return
+    const record = this.#steps.get(name)
+    if (record === undefined || record.isAdded) this.#added.add(name)
+    this.#uncalled.delete(name)
+    if (this.#next.has(name)) this.#uncalled.delete(this.#optional!)
+  }
+
+  /** Records that the function has received the result or the error of a step. */
+  returned(name: string): void {
+    if (this.isPassed) return
+    const wasAdded = this.#added.delete(name)
+    const isAwaited = this.#awaited.has(name)
+    // A timer that began early also ends while an added step runs, which proves nothing.
+    if (isAwaited && this.#added.size === 0) this.#uncalled.delete(this.#optional!)
+    this.#hasContinued ||=
+      this.isReached && (isAwaited || wasAdded || !this.#steps.has(name)) && !name.startsWith(PATCH_PREFIX)
+  }
+}
+
+function isCurrent(
+  frontier: Frontier | undefined,
+  generation: number | undefined,
+  latest?: StepRecord,
+): boolean {
+  if (frontier === undefined || frontier.generation !== generation) return false
+  return latest === undefined || latest.order < (frontier.nextOrder ?? Math.max(-1, ...frontier.orders) + 1)
+}

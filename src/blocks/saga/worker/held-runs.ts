@@ -1,0 +1,165 @@
+import { backoffMs, type JitteredBackoff } from '../../../foundation/backoff.ts'
+import { described } from '../../../foundation/text/described.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import { describeKeyExpiry } from '../attempt/step-keys.ts'
+import type { Journal } from '../storage/journal.ts'
+import {
+  describeCleanup,
+  type Frontier,
+  markRepaired,
+  nextOrderOf,
+  PATCH_PREFIX,
+  type RunRecord,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
+import { callOnError } from './call-on-error.ts'
+import type { Execution } from './execution.ts'
+import { dryRun, type Replayer, replayerOf } from './replay.ts'
+import type { SagaDefinition } from './saga-definition.ts'
+import { asStuck, type StuckSagas } from './stuck-sagas.ts'
+
+const RETRY_BACKOFF: JitteredBackoff = { firstMs: 30_000, maxMs: 10 * 60_000, jitter: 'equal' }
+/** Idempotency keys last a day. The last retry leaves an hour for the attempts of its steps. */
+const RETRIED_FOR_MS = 23 * 60 * 60_000
+const CLEANUP_STEPS_MAX = 5
+
+/** `retry` holds a run that retries by itself, and `stuck` one that waits for an operator. */
+type Verdict = 'undo' | 'retry' | 'stuck'
+
+/** Holds the failed runs that `onError` or `undoOn` keep from being compensated. */
+export class HeldRuns {
+  readonly #context: BlockContext
+  readonly #definition: SagaDefinition
+  readonly #stuck: StuckSagas
+  readonly #code: Replayer
+
+  constructor(context: BlockContext, definition: SagaDefinition, stuck: StuckSagas) {
+    this.#context = context
+    this.#definition = definition
+    this.#stuck = stuck
+    this.#code = replayerOf(context, definition)
+  }
+
+  /** Returns false if the run is to be compensated instead. */
+  async hold(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
+    const { saga, id } = journal.claimed
+    const { verdict, problem = '' } = await this.#decide(journal, execution, error)
+    if (verdict === 'undo') return false
+    await execution.recordAborted()
+    const failed = execution.stepsToReopen(error)
+    const cleanup = await this.#cleanupSteps(journal, failed)
+    const advice = cleanup ? ` (${describeCleanup(cleanup)})` : describeKeyExpiry(journal, failed)
+    const reason = `${errorText(error)}${problem}${advice}`
+    // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
+    const earlier = new Set(journal.run.repaired?.earlier)
+    const isRetried = !cleanup && failed.length > 0 && failed.every((order) => earlier.delete(order))
+    const retry = verdict === 'retry' && !cleanup && !isRetried ? this.#nextRetry(journal, failed) : undefined
+    const dueAt = Math.ceil(this.#context.runtime.clock.wallMs())
+    const next = isRetried
+      ? { ...journal.run, dueAt, repair: { failed, earlier: [...earlier] } }
+      : {
+          ...asStuck(this.#context, journal, reason, error),
+          repair: { failed, cleanup },
+          holds: undefined,
+          ...retry,
+        }
+    const run = { ...next, frontier: frontierOf(journal, failed), replayFailures: undefined }
+    while (journal.inbox.cancel === undefined) {
+      if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
+      if (!isRetried) this.#report(id, reason, error, retry?.holds?.count)
+      return true
+    }
+    return false
+  }
+
+  async #decide(
+    { steps }: Journal,
+    { undoOn }: Execution,
+    error: unknown,
+  ): Promise<{ readonly verdict: Verdict; readonly problem?: string }> {
+    try {
+      const action = await callOnError(this.#context, this.#definition, error)
+      if (action === 'undo' || action === 'stuck') return { verdict: action }
+      if (action !== undefined && action !== null)
+        return {
+          verdict: 'stuck',
+          problem: ` (onError returned ${described(action)}: return 'stuck' or 'undo')`,
+        }
+    } catch (thrown) {
+      // A compensation cannot be taken back, so a faulty `onError` holds the run.
+      return { verdict: 'stuck', problem: ` (onError threw: ${errorText(thrown)})` }
+    }
+    return { verdict: undoOn === undefined || undoOn.match(error, steps) !== undefined ? 'undo' : 'retry' }
+  }
+
+  /**
+   * Finds the steps that ran only because of the failures, as those in `catch` and `finally` do. They are the ones that a
+   * replay does not call while the failed steps are pending.
+   */
+  async #cleanupSteps(journal: Journal, failed: readonly number[]): Promise<string[] | undefined> {
+    const firstOrder = Math.min(...failed)
+    const later = [...journal.steps].filter(
+      ([name, { order, inside }]) =>
+        order > firstOrder && inside === undefined && !name.startsWith(PATCH_PREFIX),
+    )
+    if (later.length === 0) return undefined
+    const { execution } = await dryRun(this.#code, journal.withOpenSteps(failed))
+    const names = later.map(([name]) => name).filter((name) => !execution.compensations.has(name))
+    return names.length > 0 ? names.slice(0, CLEANUP_STEPS_MAX) : undefined
+  }
+
+  /** Returns undefined if a retry could repeat an effect, or would only get the same answer. */
+  #nextRetry(journal: Journal, failed: readonly number[]): Pick<RunRecord, 'dueAt' | 'holds'> | undefined {
+    const { clock, random } = this.#context.runtime
+    const { holds, retriedAt = 0 } = journal.run
+    const records = recordsOf(journal, failed)
+    if (records.some(isFinal)) return undefined
+    const nowMs = clock.wallMs()
+    const at = Math.min(nextOrderOf(journal.steps), ...failed)
+    const { sinceMs, count } = holds?.at === at ? holds : { sinceMs: nowMs, count: 0 }
+    const keyedSinceMs = Math.min(sinceMs, ...records.flatMap(({ jobs, beganAt }) => (jobs ? [] : beganAt)))
+    const dueAt = Math.ceil(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()))
+    if (dueAt > Math.max(keyedSinceMs, retriedAt) + RETRIED_FOR_MS) return undefined
+    return { dueAt, holds: { sinceMs, count: count + 1, at } }
+  }
+
+  /** An operator hears of the first hold and of the last. `count` is set while the run retries by itself. */
+  #report(id: string, reason: string, err: unknown, count: number | undefined): void {
+    if (count === undefined) return this.#stuck.report(id, reason, err)
+    if (count === 1)
+      return this.#stuck.report(id, reason, err, 'a retry succeeds, which it attempts by itself')
+    if (!Number.isInteger(Math.log2(count))) return
+    const where = `saga ${this.#definition.name}/${id}`
+    logOf(this.#context).warn(
+      { event: 'run-retrying', where, attempt: count, err },
+      `${where}: has failed ${count} times, and will be retried: ${reason}`,
+    )
+  }
+}
+
+function recordsOf({ steps }: Journal, orders: readonly number[]): StepRecord[] {
+  const wanted = new Set(orders)
+  return [...steps.values()].filter(({ order }) => wanted.has(order))
+}
+
+/** A child that has failed was compensated by its own decision. A cancellation and a missed deadline are no accidents either. */
+function isFinal({ child, end = {} }: StepRecord): boolean {
+  if (!('failed' in end)) return false
+  const { isFinal = false, code, details } = end.failed
+  return (
+    isFinal ||
+    child !== undefined ||
+    code === 'job-cancelled' ||
+    (code === 'not-acquired' && details === undefined)
+  )
+}
+
+/** If the function itself has thrown, its last steps may have been cleanup, and fixed code must not run steps before them. */
+const frontierOf = ({ run, steps }: Journal, failed: readonly number[]): Frontier => ({
+  generation: run.generation,
+  orders: failed,
+  nextOrder: nextOrderOf(steps),
+  isStrict: failed.length === 0 || undefined,
+})

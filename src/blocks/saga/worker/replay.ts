@@ -1,0 +1,131 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { type BlockContext, type BlockRuntime, pause } from '../../core/block-context.ts'
+import { stepsToCompensate } from '../attempt/compensation.ts'
+import { whenReturned } from '../attempt/step-attempt.ts'
+import { encodeReturned } from '../attempt/step-result.ts'
+import { UndoOn } from '../attempt/undo-on.ts'
+import type { Outcome } from '../execution/in-flight.ts'
+import { originOf } from '../execution/replay-failure.ts'
+import type { ExecutionOptions } from '../execution/step-scheduler.ts'
+import type { Steps } from '../steps.ts'
+import type { Journal } from '../storage/journal.ts'
+import { blocksCompensation, readRecord } from '../storage/saga-rows.ts'
+import { Execution } from './execution.ts'
+import type { SagaCode } from './saga-definition.ts'
+
+/** How long a replay that runs no step may take. */
+export const REPLAY_MS = 10_000
+
+type Options = Omit<ExecutionOptions, 'encodeInput' | 'undoOn'>
+
+/** Runs the function of one saga against journals. */
+export interface Replayer {
+  readonly runtime: BlockRuntime
+  create(journal: Journal, options: Options): Execution
+  execute(execution: Execution, journal: Journal): Promise<Outcome>
+}
+
+export interface Replayed {
+  readonly compensations: Execution['compensations']
+  readonly failed?: { readonly error: unknown } | undefined
+}
+
+/** `always` is added to the options of every execution. */
+export function replayerOf(context: BlockContext, code: SagaCode, always?: Options): Replayer {
+  const { body, schema, encodeInput } = code
+  return {
+    runtime: context.runtime,
+    create: (journal, options) =>
+      new Execution(context, journal, {
+        ...options,
+        ...always,
+        encodeInput,
+        undoOn: UndoOn.of(code, journal),
+      }),
+    execute(execution, { claimed: { saga, id }, input: value }) {
+      const { input } = readRecord<{ readonly input?: unknown }>({ value }, `the input of ${saga}/${id}`)
+      const run = (steps: Steps): unknown =>
+        schema === undefined
+          ? body(steps, input)
+          : execution.readInput(schema, input).then((read) => body(steps, read))
+      return execution.run((steps) =>
+        whenReturned(run(steps), (result) => encodeReturned(context, saga, result)),
+      )
+    },
+  }
+}
+
+/** Replays a journal without any effect, until the function can only wait. The outcome is undefined if that takes too long. */
+export async function dryRun(
+  replayer: Replayer,
+  journal: Journal,
+): Promise<{ readonly execution: Execution; readonly outcome: Outcome | undefined }> {
+  const execution = replayer.create(journal, { isDryRun: true, isRetried: () => true })
+  const ended = new AbortController()
+  try {
+    const outcome = await Promise.race([
+      replayer.execute(execution, journal),
+      pause(replayer.runtime, REPLAY_MS, ended.signal),
+    ])
+    return { execution, outcome: outcome ?? undefined }
+  } finally {
+    ended.abort()
+    execution.stop()
+  }
+}
+
+/**
+ * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
+ * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
+ * replay skips such steps.
+ */
+export async function replayCompensations(
+  replayer: Replayer,
+  journal: Journal,
+  skipped?: readonly string[],
+): Promise<Replayed> {
+  const needed = stepsToCompensate(journal)
+    .filter(([, { inside }]) => inside === undefined)
+    .map(([name]) => name)
+  const execution = replayer.create(journal, {
+    replayed: needed,
+    skipped,
+    isRetried: (error) => originOf(error) === 'transient',
+  })
+  if (needed.length === 0) return { compensations: execution.compensations }
+  const isEnough = new AbortController()
+  const outcome = await Promise.race([
+    replayer.execute(execution, journal),
+    execution.replayed,
+    pause(replayer.runtime, REPLAY_MS, isEnough.signal),
+  ])
+  isEnough.abort()
+  // Stopping the replay releases the locks that the saga function has taken, which the compensations may need.
+  execution.stop()
+  const { compensations } = execution
+  const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
+  if (failed === undefined && execution.isInLock) {
+    const error = new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`)
+    return { compensations, failed: { error } }
+  }
+  const missing = needed.filter((name) => !compensations.has(name))
+  if (skipped || missing.length === 0 || execution.replayFailure) return { compensations, failed }
+  const called = [...compensations.keys()]
+  // A function that has not thrown has handled the failures of its steps, and must do so again.
+  const blocking = called.filter((name) => {
+    const record = journal.steps.get(name)
+    return blocksCompensation(record) && (failed !== undefined || record?.end === undefined)
+  })
+  const isAtAddedStep = !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
+  if (blocking.length === 0 && !isAtAddedStep) return { compensations, failed }
+  const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
+  // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
+  const unhandled = blocking.filter((name) => !execution.hasHandledFailure(name))
+  let second = await replayCompensations(replayer, journal, unhandled)
+  if (unhandled.length < blocking.length && !isUseful(second))
+    second = await replayCompensations(replayer, journal, blocking)
+  // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
+  if (!isUseful(second)) return { compensations, failed: second.failed ?? failed }
+  // Only the first replay reaches the steps that handle a skipped failure.
+  return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
+}
