@@ -30,6 +30,7 @@ Benchmarks
   queue         jobs enqueued and processed, against BullMQ on Redis
   workers       backlogs drained by 1 to 12 worker processes, against pg-boss, graphile-worker and BullMQ
   sagas         sagas of three steps on three nodes, against DBOS on PostgreSQL
+  saga-sizes    CPU time of a message in a long saga, and of many children, against small ones
   policies      deadline, bulkhead, retries and breaker around a function, against cockatiel
   spans         CPU time of a span, and the memory of a node that collects 2,000 a second
   traces        the example shop's order rate, with and without tracing

@@ -21,6 +21,7 @@ export const SUMMARY_PARTS = [
   'idle-groups',
   'queue',
   'workers',
+  'saga-sizes',
   'postgres-jobs',
   'postgres-backlog',
   'postgres-locks-sagas',

@@ -15,6 +15,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['queue', async () => (await import('./queue.ts')).queue],
   ['workers', async () => (await import('./workers.ts')).workers],
   ['sagas', async () => (await import('./sagas.ts')).sagas],
+  ['saga-sizes', async () => (await import('./saga-sizes.ts')).sagaSizes],
   ['policies', async () => (await import('./policies.ts')).policies],
   ['spans', async () => (await import('./spans.ts')).spans],
   ['traces', async () => (await import('./traces.ts')).traces],

@@ -4,6 +4,7 @@ import { BACKLOG_LOADS, measureBacklog } from '../benchmarks/postgres-backlog.ts
 import { CLIENT_LOADS, clientLoadName, measureClients } from '../benchmarks/postgres-clients.ts'
 import type { Figure } from '../benchmarks/postgres-jobs.ts'
 import { startQueues } from '../benchmarks/queue.ts'
+import { measureSagaSizes, type SizeFigures } from '../benchmarks/saga-sizes.ts'
 import { drainWith } from '../benchmarks/workers.ts'
 import { findRedis } from '../contenders/redis/redis-server.ts'
 import { definePart, type Part, shortened } from './part.ts'
@@ -55,6 +56,17 @@ export const JOB_PARTS = {
         figures: (rates) => rates,
       },
     ],
+  }),
+  'saga-sizes': definePart<readonly SizeFigures[]>({
+    measure: measureSagaSizes,
+    rows: [
+      { load: 'Saga: CPU of one message at 10,000 steps', peer: 'at 100 steps', target: { ratio: 2 } },
+      { load: 'Saga: CPU of 300 parallel children', peer: '30 children', target: { ratio: 12 } },
+    ].map((row, index) => ({
+      ...row,
+      unit: 'ms' as const,
+      figures: (found) => ({ dure: found[index]!.largeMs, other: found[index]!.smallMs }),
+    })),
   }),
   'postgres-jobs': definePart<readonly Figure[]>({
     // Each round drains 30,000 jobs with each library, so there is time for only two.
