@@ -1,0 +1,21 @@
+import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
+import { start } from '../jobs/helpers.ts'
+
+export type Body = (steps: Steps, input: number) => unknown
+
+/** Opens Dure on a virtual clock. `deploy` replaces the worker of the saga `order` with one for other code. */
+export async function releases(options?: SagaOptions) {
+  const { dure, logged } = await start()
+  let worker: AsyncDisposable | undefined
+  const define = (body: Body) => dure.saga('order', body, options)
+  const deploy = async (body: Body) => {
+    await worker?.[Symbol.asyncDispose]()
+    const saga = define(body)
+    worker = await saga.work()
+    return saga
+  }
+  return { dure, logged, define, deploy }
+}
+
+export const stateOf = async (run: { state(): Promise<{ state: string } | undefined> }) =>
+  (await run.state())?.state

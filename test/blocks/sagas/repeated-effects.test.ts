@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest'
+import { fail, HOUR, MINUTE } from '../jobs/helpers.ts'
+import { releases, stateOf } from './releases.ts'
+
+test('a restart keeps the key of a step that was not compensated, and renews the others', async () => {
+  const { dure, deploy } = await releases()
+  const [rooms, charges] = [new Set<string>(), new Set<string>()]
+  let losesResponses = true
+  const saga = await deploy(async (steps) => {
+    await steps.step('room', ({ key }) => rooms.add(key).size, { undo() {} })
+    await steps.step('pay', ({ key }) => charges.add(key) && losesResponses && fail('504'))
+  })
+  const run = await saga.start(0, { id: 'a' })
+  for (const isLast of [false, true]) {
+    await dure.advance(5 * MINUTE)
+    losesResponses = !isLast
+    await saga.retryMany({ state: 'undone' })
+  }
+  await dure.advance(MINUTE)
+  expect([await stateOf(run), rooms.size, charges.size]).toEqual(['done', 3, 1])
+})
+
+test.for(['catch', 'finally'])('no plain retry passes over a refund in a %s block', async (block) => {
+  const { dure, deploy } = await releases({ undoOn: [] })
+  let isBroken = true
+  let balance = 0
+  const saga = await deploy(async (steps) => {
+    await steps.step('pay', () => (balance += 50))
+    let isShipped = false
+    const refund = () => steps.step('refund', () => (balance -= 50))
+    try {
+      isShipped = await steps.step('ship', () => !isBroken || fail('a bug'), { attempts: 1 })
+    } catch (error) {
+      if (block === 'catch') await refund()
+      throw error
+    } finally {
+      if (block === 'finally' && !isShipped) await refund()
+    }
+  })
+  const run = await saga.start(0, { id: 'a' })
+  await dure.advance(1_000)
+  isBroken = false
+  await dure.advance(HOUR)
+  await expect(run.retry()).rejects.toThrow(/ran refund after that failure.*retry with `from`/)
+  await saga.retryMany({ state: 'stuck' }).catch(() => {})
+  await dure.advance(MINUTE)
+  expect([await stateOf(run), balance]).toEqual(['stuck', 0])
+  await run.retry({ from: 'pay' })
+  await dure.advance(MINUTE)
+  expect([await stateOf(run), balance]).toEqual(['done', 50])
+})
+
+test('a step that ran beside the failed one does not prevent a retry', async () => {
+  const { dure, deploy } = await releases({ undoOn: [] })
+  let isBroken = true
+  const saga = await deploy((steps) =>
+    Promise.all([
+      steps.step('ship', () => !isBroken || fail('a bug'), { attempts: 2 }),
+      steps.step('invoice', () => 'sent').then(() => steps.step('mail', () => 'sent')),
+    ]),
+  )
+  const run = await saga.start(0, { id: 'a' })
+  await dure.advance(10_000)
+  isBroken = false
+  await dure.advance(5 * MINUTE)
+  expect(await run.result({ waitMs: 0 })).toEqual([true, 'sent'])
+})
