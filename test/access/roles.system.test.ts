@@ -186,6 +186,8 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const run = dure.saga('trip', ignore).get('a')
     expect([await run.result(), (await run.state())?.id]).toEqual([['room', 40], 'a'])
     expect(await collect(dure.saga('trip', ignore).list({ newestFirst: true }))).toHaveLength(1)
+    await node.admin.saga('trip', ignore).start(undefined, { id: 'unfinished' })
+    expect(await dure.saga('trip', ignore).checkReplay()).toMatchObject({ checked: 1 })
   },
   async 'writer:+schedule/tick'(dure) {
     const mended = withResolvers<unknown>()
