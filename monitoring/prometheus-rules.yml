@@ -173,7 +173,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} {{ $labels.saga }} sagas are stuck"
-          description: "dure saga list {{ $labels.saga }} --state stuck lists them; resolve them with dure saga retry, skip or undo."
+          description: "dure saga list {{ $labels.saga }} --state stuck says what each one needs. A run that retries by itself only needs its cause fixed; resolve the others with a rollback, or with dure saga retry, skip, undo or stop."
       - alert: DureSagaFailed
         expr: max by (saga) (dure_saga_recent_failures) > 0
         labels: { severity: warning }

@@ -40,6 +40,7 @@ const byCode: Readonly<Record<ErrorCode, number>> = {
   'not-unique': exitCodes.no,
   'job-failed': exitCodes.no,
   'step-failed': exitCodes.no,
+  stopped: exitCodes.no,
   undone: exitCodes.no,
   'unknown-event': exitCodes.unavailable,
   'lease-lost': exitCodes.no,

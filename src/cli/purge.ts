@@ -8,7 +8,7 @@ import { exitCodes } from './exit-code.ts'
 import type { GlobalOptions } from './options.ts'
 
 const SHOWN_MAX = 20
-const ENDED = ['done', 'undone']
+const ENDED = ['done', 'undone', 'stopped']
 
 /** Implements `dure saga purge` and `dure queue purge`. */
 export async function purge(
@@ -35,7 +35,10 @@ export async function purge(
     `deleted ${'runs' in purged ? `${counted(purged.runs, 'run')} and ` : ''}${counted(jobs, 'job')}`,
   )
   if (kept.length === 0) return
-  say(context, `kept ${counted(kept.length, noun)}: cancel or wait, and then purge again`)
+  say(
+    context,
+    `kept ${counted(kept.length, noun)}: ${kind === 'saga' ? 'stop, cancel' : 'cancel'} or wait, and then purge again`,
+  )
   for (const each of kept.slice(0, SHOWN_MAX))
     say(
       context,

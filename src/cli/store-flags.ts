@@ -110,7 +110,8 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     cache delete, cache clear,
     queue activity, queue clear, queue purge, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
-    saga list, saga show, saga retry, saga retry-all, saga restart, saga purge, saga skip, saga undo`,
+    saga list, saga show, saga retry, saga retry-all, saga restart, saga purge, saga skip, saga undo,
+    saga stop`,
   ),
   ...all(
     topics,

@@ -35,6 +35,7 @@ export type ErrorCode =
   | 'session-expired' // the idempotency record has expired, so the outcome of a retry cannot be determined
   | 'snapshot-expired' // the snapshot of a range scan has expired: restart the scan
   | 'step-failed' // a saga step exhausted its attempts
+  | 'stopped' // a saga was stopped, and its steps were not compensated
   | 'timeout' // the deadline passed
   | 'unavailable' // there is no quorum or no connection
   | 'undone' // a saga failed or was cancelled, and the steps that began were compensated

@@ -242,17 +242,18 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       },
       { onError: (error) => (error instanceof RangeError ? 'stuck' : 'undo') },
     )
-    const inputs = ['done', 'receive', 'running', 'sleep', 'stuck', 'undoing', 'undone']
+    const inputs = ['done', 'receive', 'running', 'sleep', 'stopped', 'stuck', 'undoing', 'undone']
     const runs = await Promise.all(
       inputs.map((id) => saga.start(id, { id, key: id === 'done' ? AWKWARD : undefined })),
     )
+    await saga.get('stopped').stop('account deleted')
     await using _children = await child.work()
     const worker = await saga.work({ concurrency: 10 })
     onTestFinished(() => worker.close({ timeoutMs: 0 }))
     const read = () => Promise.all(runs.map(async (run) => (await run.state({ results: true }))!))
     await expect
       .poll(async () => (await read()).map(({ state }) => state), PATIENT)
-      .toEqual(['done', 'waiting', 'running', 'waiting', 'stuck', 'undoing', 'undone'])
+      .toEqual(['done', 'waiting', 'running', 'waiting', 'stopped', 'stuck', 'undoing', 'undone'])
     expect(await ask(server.url, `select * from dure.saga_runs where saga = 'Trip' order by id`)).toEqual(
       (await read()).map((run) => ({
         id: run.id,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { codeBlocks, readPage, runProgram } from './page.ts'
 
-const [streaming, thread, worker] = codeBlocks(await readPage('docs/guides/recipes.md')).map(
+const [streaming, thread, worker, deletion] = codeBlocks(await readPage('docs/guides/recipes.md')).map(
   ({ code }) => code,
 )
 const opening = `import { open } from 'dure'\nawait using dure = await open({ directory: './data' })`
@@ -51,4 +51,30 @@ test('a thread returns its result, fails its attempt with its error, and stops w
       if (error) { console.log(error); break }`
   // The program cannot exit while a thread is spinning.
   expect(await runProgram('threads.mjs', program)).toMatch(/^true 49\n.*negative/)
+})
+
+test('deleting a customer refunds none of the 12 months, and leaves other customers alone', async () => {
+  const program = `${opening}
+    ${deletion}
+    let refunds = 0
+    const undo = () => void refunds++
+    const plan = dure.saga('plan', async (steps) => {
+      for (let month = 1; month <= 12; month++) await steps.step('charge ' + month, () => {}, { undo })
+      await steps.sleep('month', 20_000)
+    })
+    const account = dure.saga('account', async (steps) => {
+      await steps.step('setup fee', () => {}, { undo })
+      await steps.call('plan', plan, undefined)
+    })
+    await Promise.all([plan.work(), account.work()])
+    for (const id of ['acme', 'globex']) {
+      await account.start(undefined, { id, key: id })
+      while ((await plan.get(id + '/plan').state())?.state !== 'waiting') await setTimeout(10)
+    }
+    await deleteRuns([plan, account], 'acme')
+    for (const saga of [account, plan]) for await (const { id, state } of saga.list()) console.log(id, state)
+    console.log('refunds', refunds)`
+  expect(await runProgram('delete.mjs', program)).toMatch(
+    /^globex waiting\nglobex\/plan waiting\nrefunds 0\s*$/,
+  )
 })

@@ -51,3 +51,34 @@ test('list and purge find the runs that earlier releases write', { timeout: 120_
     expect(await rowsWith(dure, 'SECRET')).toEqual([])
   }
 })
+
+test('a worker of 0.4 does not compensate a stopped run, and reads it as cancelled', {
+  timeout: 120_000,
+}, async () => {
+  await using cluster = await ProcessCluster.start({ nodeCount: 1 })
+  await using dure = await open({ connect: cluster.addresses })
+  await using old = await (await openRelease('d0fd73ef').load()).open({ connect: cluster.addresses })
+  const refunds: string[] = []
+  const [began, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const oldSaga = old.saga('plan', async (steps) => {
+    await steps.step('charge', () => 1, { undo: () => void refunds.push(steps.id) })
+    if (steps.id === 'running')
+      await steps.step('slow', () => Promise.resolve(began.resolve()).then(() => mayEnd.promise))
+    await steps.receive('never')
+  })
+  await using _old = await oldSaga.work()
+  const saga = dure.saga('plan', () => 1)
+  const ids = ['running', 'transaction', 'waiting']
+  for (const id of ids) await oldSaga.start(null, { id })
+  await began.promise
+  await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['transaction', 'waiting'])
+  await dure.transact((tx) => saga.get('transaction').stop('gone', { tx }))
+  for (const id of ['running', 'waiting']) await saga.get(id).stop('gone')
+  mayEnd.resolve()
+  await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['running', 'transaction'])
+  await using _current = await dure.saga('plan', () => 1, { version: 2 }).work()
+  await eventually(() => idsOf(saga, { state: 'stopped' })).toEqual(ids)
+  for (const id of ids)
+    expect(await oldSaga.get(id).state()).toMatchObject({ state: 'undone', isCancelled: true })
+  expect([await oldSaga.retryMany({ state: 'undone' }), refunds]).toEqual([0, []])
+})

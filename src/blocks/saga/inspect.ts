@@ -27,11 +27,13 @@ import {
   awaitsRepair,
   identityOf,
   isCancelled,
+  isStopped,
   logRange,
   NEVER,
   type Phase,
   parseQueueName,
   REPAIR_MARKER,
+  type RunRecord,
   readEnd,
   readRun,
   readStep,
@@ -41,6 +43,7 @@ import {
   wakeAtOf,
 } from './storage/saga-rows.ts'
 import type { RunCall } from './storage/update-saga.ts'
+import { readUnreceived, type UnreceivedMessage } from './unreceived.ts'
 
 /** The state of a saga, without its steps. Times are in milliseconds since 1970. */
 export interface SagaSummary {
@@ -55,18 +58,22 @@ export interface SagaSummary {
   readonly generation?: number
   /**
    * The saga's state. `waiting` means suspended, which can also happen during compensation. `undoing` means that
-   * compensation is in progress, and `undone` that it has finished.
+   * compensation is in progress, and `undone` that it has finished. `stopped` means ended by `run.stop`.
    */
-  readonly state: Phase | 'waiting'
+  readonly state: Phase | 'waiting' | 'stopped'
   /** Set if the saga is stuck because `undoOn` or `onError` held it after a failure. */
   readonly awaitsRepair?: true
+  /** When a held saga retries by itself. Absent if it waits for an operator. */
+  readonly retryAtMs?: number
+  /** The steps that a held saga ran after its failure, as in a `catch` block. Only a retry with `from` passes them. */
+  readonly cleanupSteps?: readonly string[]
   readonly startedAtMs: number
   readonly endedAtMs?: number
   /** When a waiting saga resumes, or a stuck one is retried. Undefined if there is no such time. */
   readonly dueAtMs?: number
   /** The names of the steps that a suspended saga waits for. */
   readonly waitsFor: readonly string[]
-  /** Why the saga is compensated or stuck, or cannot be replayed. */
+  /** Why the saga is compensated, stopped or stuck, or cannot be replayed. */
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
@@ -83,6 +90,8 @@ export interface SagaSummary {
 export interface SagaState extends SagaSummary {
   /** The steps, in the order in which they started. */
   readonly steps: readonly StepState[]
+  /** The messages that the saga accepted and never received. Set only once it has ended, and if there are any. */
+  readonly unreceived?: readonly UnreceivedMessage[]
   /** With `results`: the stored input, and the result if the saga is done. */
   readonly input?: unknown
   readonly result?: unknown
@@ -95,7 +104,7 @@ export interface SagaStateOptions extends CallOptions {
 
 export interface StepState {
   readonly name: string
-  readonly state: 'done' | 'failed' | 'running' | 'undone' | 'waiting'
+  readonly state: 'done' | 'failed' | 'running' | 'stopped' | 'undone' | 'waiting'
   readonly beganAtMs: number
   readonly endedAtMs?: number
   readonly failures: number
@@ -130,6 +139,7 @@ export const SAGA_STATES: readonly SagaSummary['state'][] = [
   'done',
   'undone',
   'stuck',
+  'stopped',
 ]
 const FAILED_IDS_MAX = 20
 const SCANNED_ROWS_MAX = 5_000
@@ -181,7 +191,8 @@ async function* candidates(
   { state, key, after, newestFirst, limit = Number.POSITIVE_INFINITY, signal, timeoutMs }: ListSagasOptions,
   consistency?: ReadOptions['consistency'],
 ): AsyncGenerator<SagaSummary> {
-  const lists = state === undefined ? STATE_LISTS : [state]
+  // Stopped runs share the list of compensated ones, where earlier releases expect their entries.
+  const lists = state === undefined ? STATE_LISTS : [state === 'stopped' ? 'undone' : state]
   const query = { saga, lists, key, after, limit, call: { signal, timeoutMs, consistency } }
   for await (const found of (newestFirst ? newestRuns : runsById)(context, query))
     yield {
@@ -341,7 +352,7 @@ export async function readSaga(
   steps.sort(([, left], [, right]) => left.order - right.order)
   const states: StepState[] = []
   for (const [name, step] of steps) {
-    const state = stepStateOf(name, step, nowMs, record.endedAt !== undefined)
+    const state = stepStateOf(name, step, nowMs, record)
     const result = results ? resultOf(step) : undefined
     let jobs: StepState['jobs']
     if (step.jobs !== undefined) {
@@ -360,8 +371,10 @@ export async function readSaga(
     }
     states.push({ ...state, ...(jobs && { jobs }), ...(result !== undefined && { result }) })
   }
+  const hasEnded = record.endedAt !== undefined
+  const left = hasEnded && (await readUnreceived(store, { saga, id, steps, results }, options))
   const values = results ? await readSagaValues(context, saga, id, options) : undefined
-  return { ...summaryOf(context, { saga, id, run: record }), ...values, steps: states }
+  return { ...summaryOf(context, { saga, id, run: record }), ...values, ...left, steps: states }
 }
 
 function resultOf({ end, jobs }: StepRecord): unknown {
@@ -430,8 +443,10 @@ export function summaryOf(
     version,
     ...(group !== undefined && { key: group }),
     ...(generation !== undefined && { generation }),
-    state: isWaiting ? 'waiting' : phase,
+    state: isWaiting ? 'waiting' : isStopped(record) ? 'stopped' : phase,
     ...(awaitsRepair(record) && { awaitsRepair: true }),
+    ...(awaitsRepair(record) && record.holds && dueAt !== NEVER && { retryAtMs: dueAt }),
+    ...(awaitsRepair(record) && record.repair?.cleanup && { cleanupSteps: record.repair.cleanup }),
     startedAtMs: startedAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     ...((isWaiting || phase === 'stuck') && dueAt !== NEVER && { dueAtMs: dueAt }),
@@ -439,12 +454,13 @@ export function summaryOf(
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(trace !== undefined && { trace }),
-    ...(isCancelled(record) && { isCancelled: true }),
+    ...(isCancelled(record) && !isStopped(record) && { isCancelled: true }),
     ...(parent && { parent: { saga: parent.saga, id: parent.id, step: parent.step } }),
   }
 }
 
-function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnded: boolean): StepState {
+function stepStateOf(name: string, record: StepRecord, nowMs: number, run: RunRecord): StepState {
+  const hasSagaEnded = run.endedAt !== undefined
   const { beganAt, endedAt, failures = 0, untilMs, end } = record
   const failed = end !== undefined && 'failed' in end ? end.failed : undefined
   const error = record.error ?? (failed?.details && failed.message)
@@ -454,19 +470,26 @@ function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnd
   const isWaiting = isPending && !hasSagaEnded
   // The saga ended while this step was still waiting.
   const isAbandoned = isPending && hasSagaEnded && record.undo === undefined
+  const state = isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting)
   return {
     name,
-    state: isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting),
+    state: isStopped(run) ? stateAtStop(record, run.endedAt!) : state,
     beganAtMs: beganAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     failures,
     ...(record.undoFailures !== undefined &&
-      record.undo !== 'done' && { compensationFailures: record.undoFailures.count }),
+      record.undo !== 'done' &&
+      !isStopped(run) && { compensationFailures: record.undoFailures.count }),
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(isWaiting && untilMs !== NEVER && { dueAtMs: untilMs }),
     ...(record.child && { child: record.child }),
   }
+}
+
+function stateAtStop(record: StepRecord, stoppedAtMs: number): StepState['state'] {
+  const state = stateOf(record, (record.untilMs ?? 0) > stoppedAtMs)
+  return state === 'running' || state === 'waiting' ? 'stopped' : state
 }
 
 function stateOf({ end, undo, untilMs, failures }: StepRecord, isWaiting: boolean): StepState['state'] {

@@ -16,6 +16,7 @@ import { markRemoving, removeRun } from './storage/remove-run.ts'
 import {
   childId,
   identityOf,
+  isStopped,
   jobOfSaga,
   logRange,
   NEVER,
@@ -25,6 +26,7 @@ import {
   type StepRecord,
   stepOf,
 } from './storage/saga-rows.ts'
+import { stopKey } from './storage/stop-request.ts'
 import {
   deleteTombstone,
   isChildOf,
@@ -220,6 +222,7 @@ async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefin
     return committed ? undefined : changedReason(tree)
   }
   await deleteRows(store, prefixRange(rowKey(saga, 'incoming', id, '')), [])
+  if (isStopped(run)) await store.delete(stopKey(saga, id), call)
   if (!(await removeRun(context, saga, { id, ...row }, run))) return changedReason(tree)
   counts.runs++
   return undefined

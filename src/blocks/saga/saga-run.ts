@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
@@ -20,10 +20,12 @@ import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
-import { deliverIncoming, type Incoming, putIncoming } from './storage/incoming.ts'
+import { deliverIncoming, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
 import { restartSaga, retrySaga } from './storage/retry-saga.ts'
 import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
+import { putStopRequest } from './storage/stop-request.ts'
+import { stopSaga } from './storage/stop-run.ts'
 import { cancelSaga, type RunCall, sendMessage, skipStep } from './storage/update-saga.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
@@ -41,7 +43,7 @@ export interface RetrySagaOptions extends CallOptions {
 
 const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, tx: true, ...callNames }
 const withoutTx = {
-  tx: 'only start, send and cancel can join a transaction: make this call after the commit',
+  tx: 'only start, send, cancel and stop can join a transaction: make this call after the commit',
 }
 const REASON_CHARACTERS_MAX = 2_000
 const MISSING_WARNING_MS = 30_000
@@ -80,8 +82,9 @@ export class SagaRun<Result = unknown> {
   /**
    * Waits for the saga to end, and returns the result of its function.
    *
-   * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `not-acquired` when it
-   * has not ended within `waitMs`, with its current state in the message, or was removed after its retention.
+   * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `stopped` after `stop`;
+   * `not-acquired` when it has not ended within `waitMs`, with its current state in the message, or was removed after its
+   * retention.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
@@ -115,7 +118,8 @@ export class SagaRun<Result = unknown> {
       },
     })
     if (!('failed' in end)) return end.result as Result
-    const { message, details } = end.failed
+    const { message, details, code } = end.failed
+    if (code === 'stopped') throw new DureError(code, message)
     throw new DureError(
       'undone',
       `the saga ${name} was undone: ${message}`,
@@ -125,7 +129,7 @@ export class SagaRun<Result = unknown> {
 
   /**
    * Sends a message to `steps.receive(name)`. The message is buffered until the saga calls `receive`. With an
-   * `idempotencyKey`, it is received once, however often it is sent.
+   * `idempotencyKey`, it is received once, however often it is sent, and a repeat succeeds even after the saga has ended.
    *
    * Errors: `invalid` when the saga does not exist or has ended. With `tx`, a worker logs that instead.
    */
@@ -143,7 +147,8 @@ export class SagaRun<Result = unknown> {
     const identity = this.#identity
     if (tx !== undefined) {
       const sentAt = Math.floor(this.#context.runtime.clock.wallMs())
-      return this.#join({ identity, key, message: { ...sent, sentAt } }, { ...call, tx })
+      const incoming = { identity, key, message: { ...sent, sentAt } }
+      return this.#join(() => putIncoming(this.#context, this.#saga, this.id, incoming), { ...call, tx })
     }
     // Messages of committed transactions come first.
     await deliverIncoming(this.#context, this.#saga, { ...call, id: this.id })
@@ -173,17 +178,38 @@ export class SagaRun<Result = unknown> {
     options: CallOptions & Partial<JoinOptions>,
   ): Promise<boolean | undefined>
   cancel(reason = 'it was cancelled', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
-    if (typeof reason !== 'string' || reason.length > REASON_CHARACTERS_MAX) {
-      refuseArgument(
-        `the reason is ${described(reason)}`,
-        `use a string of up to ${REASON_CHARACTERS_MAX} characters`,
-      )
-    }
+    checkReason(reason)
     const tx = options?.tx
     const cancelledAt = this.#context.runtime.clock.wallMs()
+    const incoming = { identity: this.#identity, cancel: reason, cancelledAt }
     if (tx !== undefined)
-      return this.#join({ identity: this.#identity, cancel: reason, cancelledAt }, { ...options, tx })
+      return this.#join(() => putIncoming(this.#context, this.#saga, this.id, incoming), { ...options, tx })
     return this.#withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
+  }
+
+  /** Stops the saga if and only if the transaction commits. A worker of the saga applies the request. */
+  stop(reason: string | undefined, options: CallOptions & JoinOptions): Promise<void>
+  /**
+   * Ends the saga permanently as `stopped`, and compensates nothing. Its children are stopped too, and its jobs are
+   * cancelled. Returns false if the saga does not exist or has ended.
+   *
+   * ```ts
+   * await subscription.get(id).stop('account deleted')
+   * ```
+   *
+   * If a worker has claimed the saga, this resolves once the request is stored. The worker aborts the running handlers,
+   * and `result` rejects with `stopped` when they have returned.
+   */
+  stop(reason?: string, options?: CallOptions): Promise<boolean>
+  /** Overload for callers whose `tx` may be undefined. */
+  stop(reason: string | undefined, options: CallOptions & Partial<JoinOptions>): Promise<boolean | undefined>
+  stop(reason = 'no reason was given', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+    checkReason(reason)
+    const tx = options?.tx
+    const request = { identity: this.#identity, reason }
+    if (tx !== undefined)
+      return this.#join(() => putStopRequest(this.#saga, this.id, request), { ...options, tx })
+    return this.#withCall(options, (call) => stopSaga(this.#context, this.#saga, this.id, reason, call))
   }
 
   /**
@@ -231,10 +257,10 @@ export class SagaRun<Result = unknown> {
     return readSaga(this.#context, this.#saga, this.id, { ...options, identity: this.#identity })
   }
 
-  async #join(incoming: Incoming, options: CallOptions & JoinOptions): Promise<void> {
+  async #join(put: () => Operation, options: CallOptions & JoinOptions): Promise<void> {
     checkNames('the options', options, { tx: true, ...callNames })
     const { tx } = options
-    const creation = { operations: [putIncoming(this.#context, this.#saga, this.id, incoming)] }
+    const creation = { operations: [put()] }
     if (!isDureTx(tx)) return createInSql(this.#context, creation, { ...options, tx })
     const attempt = joinAttempt(tx, { kind: 'saga', name: this.#saga, store: this.#context.store })
     attempt.writeSet(Creations).add(Promise.resolve(creation))
@@ -245,6 +271,14 @@ export class SagaRun<Result = unknown> {
     checkNames('the options', options, callNames, withoutTx)
     return change({ signal: options.signal, timeoutMs: options.timeoutMs, identity: this.#identity })
   }
+}
+
+function checkReason(reason: string): void {
+  if (typeof reason === 'string' && reason.length <= REASON_CHARACTERS_MAX) return
+  refuseArgument(
+    `the reason is ${described(reason)}`,
+    `use a string of up to ${REASON_CHARACTERS_MAX} characters`,
+  )
 }
 
 const describeState = ({ state, error, waitsFor }: SagaState): string =>

@@ -7,16 +7,24 @@ import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
+import { withFlags } from './format-saga.ts'
 import type { SagaName } from './saga-name.ts'
 
-type RetryOptions = GlobalOptions & { readonly from?: string }
+type RetryOptions = GlobalOptions & { readonly from?: string; readonly acceptChanges?: boolean }
 
 /** Implements `dure saga retry`. */
-export const retrySaga = (context: CommandContext, name: SagaName, options: RetryOptions): Promise<void> =>
-  change(context, name, options, 'retry', (run, call) => run.retry({ ...call, from: options.from }), {
+export function retrySaga(context: CommandContext, name: SagaName, options: RetryOptions): Promise<void> {
+  const { from, acceptChanges } = options
+  return change(context, name, options, 'retry', (run, call) => run.retry({ ...call, from, acceptChanges }), {
     yes: 'was resumed',
     no: 'is not stuck',
-  })
+  }).catch(rethrowWithFlags)
+}
+
+function rethrowWithFlags(error: unknown): never {
+  if (!(error instanceof DureError && error.code === 'invalid')) throw error
+  throw new DureError(error.code, withFlags(error.message), { outcome: error.outcome })
+}
 
 /** Implements `dure saga retry-all`. */
 export async function retryAll(
@@ -28,11 +36,13 @@ export async function retryAll(
     readonly limit?: number
   },
 ): Promise<void> {
-  const { state, key, from, limit, timeoutMs } = options
+  const { state, key, from, acceptChanges, limit, timeoutMs } = options
   const signal = context.shell.interrupted
   const retried = await withStore(context, options, 'saga retry-all', (store) =>
-    new Dure(store).saga(name, () => undefined).retryMany({ state, key, from, limit, timeoutMs, signal }),
-  )
+    new Dure(store)
+      .saga(name, () => undefined)
+      .retryMany({ state, key, from, acceptChanges, limit, timeoutMs, signal }),
+  ).catch(rethrowWithFlags)
   if (options.json) return writeJson(context, { retried })
   say(context, `${state === 'stuck' ? 'resumed' : 'restarted'} ${counted(retried, 'run')} of ${name}`)
 }
@@ -53,6 +63,17 @@ export const undoSaga = (
   change(context, name, options, 'undo', (run, call) => run.cancel(options.reason, call), {
     yes: 'is being undone',
     no: 'has nothing to undo',
+  })
+
+/** Implements `dure saga stop`. */
+export const stopSaga = (
+  context: CommandContext,
+  name: SagaName,
+  options: GlobalOptions & { readonly reason: string },
+): Promise<void> =>
+  change(context, name, options, 'stop', (run, call) => run.stop(options.reason, call), {
+    yes: 'stops without compensation',
+    no: 'has ended or does not exist',
   })
 
 /** Implements `dure saga skip`. */

@@ -10,6 +10,7 @@ export const tones: Readonly<Record<SagaSummary['state'] | StepState['state'], T
   waiting: 'quiet',
   undoing: 'warn',
   undone: 'warn',
+  stopped: 'quiet',
   stuck: 'bad',
   failed: 'bad',
 }
@@ -21,7 +22,8 @@ export const formatAgo = (ms: number): string => `${formatDuration(Math.max(0, D
 export const formatIn = (ms: number): string => `in ${formatDuration(Math.max(0, ms - Date.now()))}`
 
 /** Describes what a saga is waiting for, and its error if it has one. */
-export function describeStatus({ state, waitsFor, dueAtMs, error, isCancelled }: SagaSummary): string {
+export function describeStatus(run: SagaSummary): string {
+  const { state, waitsFor, dueAtMs, error, isCancelled } = run
   const waits =
     waitsFor.length === 0
       ? ''
@@ -29,6 +31,20 @@ export function describeStatus({ state, waitsFor, dueAtMs, error, isCancelled }:
   const reason = shortened(isCancelled && !error?.includes('cancelled') ? `cancelled: ${error}` : error)
   return printable([waits, state === 'done' ? '' : reason].filter((part) => part !== '').join('; '))
 }
+
+/** Says who resumes a stuck saga. Such a saga has a due time but no retry if it is offered to other code. */
+export function describeHold({ retryAtMs, dueAtMs }: SagaSummary): string {
+  if (retryAtMs !== undefined) return `retries by itself ${formatIn(retryAtMs)}`
+  return dueAtMs === undefined ? 'needs an operator' : 'needs other code'
+}
+
+/** Replaces the library's options in a message with the flags of the command line. */
+export const withFlags = (message: string): string =>
+  message
+    .replace('retry with `from`', 'retry with --from STEP')
+    .replace('or cancel the run', 'or use dure saga undo')
+    .replace('retry({ acceptChanges: true })', 'dure saga retry --accept-changes')
+    .replace(/(without|leave out) `from`/, '$1 --from')
 
 export const shortened = (error = ''): string =>
   error.length > ERROR_CHARACTERS_MAX ? `${error.slice(0, ERROR_CHARACTERS_MAX - 1)}…` : error

@@ -6,7 +6,7 @@ import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
-import { describeStatus, formatAgo, formatIso, tones } from './format-saga.ts'
+import { describeHold, describeStatus, formatAgo, formatIso, tones } from './format-saga.ts'
 
 export interface ListSagasOptions extends GlobalOptions {
   readonly state?: SagaSummary['state']
@@ -51,7 +51,7 @@ export async function listSagas(
     { text: printable(`${saga.saga}/${saga.id}`) },
     { text: saga.state, tone: tones[saga.state] },
     { text: formatAgo(saga.startedAtMs) },
-    { text: describeStatus(saga) },
+    { text: `${saga.state === 'stuck' ? `${describeHold(saga)}; ` : ''}${describeStatus(saga)}` },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
   if (count === found.length) return
@@ -60,9 +60,10 @@ export async function listSagas(
   say(context, `there are more: raise --limit${nextPage}`)
 }
 
-export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, ...rest }: SagaSummary) => ({
+export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, retryAtMs, ...rest }: SagaSummary) => ({
   ...rest,
   startedAt: formatIso(startedAtMs),
   ...(endedAtMs !== undefined && { endedAt: formatIso(endedAtMs) }),
   ...(dueAtMs !== undefined && { dueAt: formatIso(dueAtMs) }),
+  ...(retryAtMs !== undefined && { retryAt: formatIso(retryAtMs) }),
 })

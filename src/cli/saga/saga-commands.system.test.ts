@@ -136,3 +136,42 @@ test("a queue's ended jobs are purged by key", async () => {
   const { code, stdout } = await run('queue', 'purge', 'mails', '--key', 'acme', '--yes', '--json')
   expect([code, JSON.parse(stdout)]).toMatchObject([1, { jobs: 1, kept: [{ id }] }])
 })
+
+test('an operator sees what each stuck saga needs, accepts changed code, and stops a saga', async () => {
+  const dure = new Dure(new ReferenceStore(model), undefined, { logger: { warn() {}, error() {} } })
+  let isChanged = false
+  const order = dure.saga(
+    'order',
+    async (steps) => {
+      await steps.patched('gift wrap')
+      if (steps.id === 'changed') return isChanged ? 'early' : steps.receive('go')
+      try {
+        return await steps.step('mail', () => Promise.reject(new Error('down')), { attempts: 1 })
+      } finally {
+        if (steps.id === 'caught') await steps.step('release', () => {})
+      }
+    },
+    { undoOn: [] },
+  )
+  await using _working = await order.work()
+  for (const id of ['caught', 'changed', 'held']) await order.start(undefined, { id })
+  await expect.poll(async () => (await order.get('changed').state())?.state).toBe('waiting')
+  isChanged = true
+  await order.get('changed').send('go')
+  await expect
+    .poll(async () => (await run('saga', 'list', 'order', '--state', 'stuck')).stdout)
+    .toMatch(
+      /caught .* needs an operator; .*\n.*changed .* needs other code; .*\n.*held .* retries by itself in /,
+    )
+  expect((await run('saga', 'retry', 'order/caught')).stderr).toContain('retry with --from STEP')
+  expect((await run('saga', 'show', 'order/changed')).stdout).toMatch(
+    /dure saga retry --accept-changes\n.*patched: gift wrap +· patch/s,
+  )
+  await run('saga', 'retry', 'order/changed', '--accept-changes')
+  expect(await order.get('changed').result()).toBe('early')
+  expect((await run('saga', 'stop', 'order/held', '--reason', 'account deleted')).code).toBe(0)
+  expect((await run('saga', 'show', 'order/held')).stdout).toMatch(
+    /^order\/held is stopped \(account deleted\)/,
+  )
+  expect((await run('saga', 'stop', 'order/held')).code).toBe(1)
+})

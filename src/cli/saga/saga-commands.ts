@@ -4,7 +4,7 @@ import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { purge } from '../purge.ts'
-import { restartSaga, retryAll, retrySaga, skipStep, undoSaga } from './change-saga.ts'
+import { restartSaga, retryAll, retrySaga, skipStep, stopSaga, undoSaga } from './change-saga.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
@@ -12,15 +12,16 @@ import { showSaga } from './show-saga.ts'
 
 export function addSagaCommands(program: Command, context: CommandContext): void {
   const saga = withExamples(program.command('saga'), [
-    ['dure saga list --state stuck', 'list the sagas that need an operator'],
+    ['dure saga list --state stuck', 'list the sagas that cannot continue, and why'],
     ['dure saga show trip/o-17', 'show its steps, waits and retries'],
     ['dure saga retry trip/o-17', 'resume a stuck saga'],
     ['dure saga retry-all trip --key acme', 'resume all stuck sagas of one key'],
     ['dure saga skip trip/o-17 pay --result 7', 'complete a step that keeps failing'],
     ['dure saga undo trip/o-17', 'cancel it and compensate its steps'],
+    ['dure saga stop trip/o-17', 'end it, and compensate nothing'],
     ['dure saga events orders,rooms,payments', 'list choreographies by event key'],
     ['dure saga events orders,rooms,payments o-17', 'show one, event by event'],
-  ]).description('sagas: list, show, retry, restart, skip, undo, purge, events')
+  ]).description('sagas: list, show, retry, restart, skip, undo, stop, purge, events')
   saga
     .command('list [saga]')
     .description('list sagas and their states, for one name or for all')
@@ -41,6 +42,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .argument('<saga/id>', '', sagaName)
     .description('resume a stuck saga after the cause is fixed')
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
+    .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))
   saga
     .command('retry-all <saga>')
@@ -52,6 +54,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     )
     .option('--key <key>', 'only sagas with this key')
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
+    .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000))
     .action((name, _own, command) => retryAll(context, name, command.optsWithGlobals()))
   saga
@@ -76,6 +79,12 @@ export function addSagaCommands(program: Command, context: CommandContext): void
       'it was cancelled by an administrator',
     )
     .action((name, _own, command) => undoSaga(context, name, command.optsWithGlobals()))
+  saga
+    .command('stop')
+    .argument('<saga/id>', '', sagaName)
+    .description('permanently end a saga, its children and its jobs, and compensate nothing')
+    .option('--reason <text>', 'the reason stored with the saga', 'an administrator stopped it')
+    .action((name, _own, command) => stopSaga(context, name, command.optsWithGlobals()))
   saga
     .command('purge <saga>')
     .description('permanently delete the ended sagas of one key, with their children and jobs')

@@ -1,4 +1,5 @@
 import { readSaga, type StepState } from '../../blocks/saga/inspect.ts'
+import { PATCH_PREFIX } from '../../blocks/saga/storage/saga-rows.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -7,7 +8,16 @@ import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
-import { describeStatus, formatAgo, formatIn, formatIso, shortened, tones } from './format-saga.ts'
+import {
+  describeHold,
+  describeStatus,
+  formatAgo,
+  formatIn,
+  formatIso,
+  shortened,
+  tones,
+  withFlags,
+} from './format-saga.ts'
 import { sagaToJson } from './list-sagas.ts'
 import type { SagaName } from './saga-name.ts'
 
@@ -32,7 +42,8 @@ export async function showSaga(
   const { steps, ...summary } = found
   if (options.json) return writeJson(context, { ...sagaToJson(summary), steps: steps.map(stepToJson) })
   const style = context.styles.stdout
-  const note = describeStatus(summary)
+  const isStuck = summary.state === 'stuck'
+  const note = isStuck ? describeHold(summary) : describeStatus(summary)
   const head = [
     style('strong', printable(`${saga}/${id}`)),
     `is ${style(tones[summary.state], summary.state)}${note === '' ? '' : ` ${note.startsWith('for ') ? note : `(${note})`}`}`,
@@ -47,6 +58,8 @@ export async function showSaga(
     parent: parent && `${parent.saga}/${parent.id}`,
     input: preview(input),
     result: preview(result),
+    // The end of this message says what to do, so it is not shortened.
+    error: isStuck && withFlags(summary.error ?? ''),
   }
   for (const [title, value] of Object.entries(facts))
     if (value) await writeData(context, `${style('quiet', title.padEnd(6))}  ${printable(value)}\n`)
@@ -63,6 +76,11 @@ export async function showSaga(
 const preview = (value: unknown): string => shortened(JSON.stringify(value))
 
 function rowOf(step: StepState): Cell[] {
+  if (step.name.startsWith(PATCH_PREFIX))
+    return [printable(step.name), '· patch', '', 'uses the new code from here on'].map((text) => ({
+      text,
+      tone: 'quiet',
+    }))
   const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs, child, result } = step
   const notes = [
     child === undefined ? '' : `child ${child.saga}/${child.id}`,
@@ -85,6 +103,7 @@ const signs: Readonly<Record<StepState['state'], string>> = {
   done: '✓',
   failed: '✗',
   running: '▸',
+  stopped: '■',
   undone: '↩',
   waiting: '…',
 }

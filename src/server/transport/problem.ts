@@ -12,7 +12,7 @@ export const PROBLEM_CODES = [
   'not-unique' as const,
   ...(['not-leader', 'overloaded', 'protocol', 'removed', 'session-expired', 'snapshot-expired'] as const),
   ...(['step-failed', 'timeout', 'too-large', 'unavailable', 'undone', 'unknown-event'] as const),
-  ...(['unsupported', 'wrong-cluster'] as const),
+  ...(['stopped', 'unsupported', 'wrong-cluster'] as const),
 ]
 
 export const problemSchema = z.object({
@@ -93,6 +93,7 @@ function httpStatus(code: ErrorCode): number {
     case 'job-expired':
     case 'job-failed':
     case 'step-failed':
+    case 'stopped':
     case 'undone':
       return 409
     case 'aborted':

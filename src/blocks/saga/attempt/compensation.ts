@@ -10,6 +10,7 @@ import {
   logRetry,
   stepSpan,
   TIMEOUT_MS,
+  unlessRolledBack,
 } from './call-handler.ts'
 import { ChildNotCompensated, compensateChild } from './compensate-child.ts'
 import { StepConfirmation } from './step-confirmation.ts'
@@ -45,8 +46,8 @@ export const stepsToCompensate = (journal: Journal): readonly (readonly [string,
     )
 
 /**
- * Compensates the steps in reverse order. A running compensation is aborted only by its timeout or when the worker
- * loses its claim on the saga, not by cancelling the saga.
+ * Compensates the steps in reverse order. A running compensation is aborted only by its timeout, by `run.stop`, or when
+ * the worker loses its claim on the saga, not by cancelling the saga.
  */
 export async function compensateSteps(
   context: BlockContext,
@@ -56,6 +57,9 @@ export async function compensateSteps(
   const { saga, id } = journal.claimed
   const nowMs = (): number => context.runtime.clock.wallMs()
   for (const [name, record] of stepsToCompensate(journal)) {
+    // A watch may report a stop late, and a compensation cannot be taken back.
+    await journal.withRetries(() => journal.readInbox())
+    journal.stopSignal.throwIfAborted()
     const undo = compensations.get(name) ?? withoutCode(context, journal, name)
     if (undo === undefined) return { kind: 'stuck', step: name, reason: missingCompensation(name, record) }
     const { sinceMs: firstMs, count } = record.undoFailures ?? { sinceMs: nowMs(), count: 0 }
@@ -68,11 +72,13 @@ export async function compensateSteps(
       confirmation,
       attempt: count + 1,
       timeoutMs: undo.timeoutMs,
+      signal: journal.stopSignal,
       span,
       trace: journal.run.trace,
     }
-    const called = await callHandler(context, journal.claimed, undo.run, call)
+    const handled = await callHandler(context, journal.claimed, undo.run, call)
     const isConfirmed = confirmation.isRequested && (await journal.fence(name, record)).undo === 'done'
+    const called = unlessRolledBack(handled, confirmation, isConfirmed)
     if (isConfirmed && 'error' in called) logAfterConfirmation(context, journal.claimed, name, called.error)
     if ('result' in called || isConfirmed) {
       await journal.write(name, { ...record, undo: 'done' })
@@ -80,6 +86,7 @@ export async function compensateSteps(
       continue
     }
     journal.claimed.signal.throwIfAborted()
+    journal.stopSignal.throwIfAborted()
     const { message: error, details: errorDetails } = failureOf(context, called.error)
     await journal.write(name, {
       ...record,

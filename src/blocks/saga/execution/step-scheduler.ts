@@ -300,7 +300,7 @@ export class StepScheduler {
       this.calls.warnOnce(
         'saga-near-limit',
         'steps',
-        `the run ${this.journal.claimed.id} has ${STEPS_WARNING} steps, and fails at ${STEPS_MAX}: use steps.continueAsNew`,
+        `the run ${this.journal.claimed.id} has ${STEPS_WARNING} steps, and the limit is ${STEPS_MAX}: use steps.continueAsNew`,
       )
     if (undo !== undefined && frame.handler !== undefined) {
       const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`
@@ -482,7 +482,9 @@ export class StepScheduler {
   }
 
   checkCancellation(): void {
-    const { cancel } = this.journal.inbox
+    const { inbox, stopSignal } = this.journal
+    const { cancel } = inbox
+    if (stopSignal.aborted) this.inFlight.threw((this.cancellation ??= stopSignal.reason as Error))
     if (cancel !== undefined) this.inFlight.threw((this.cancellation ??= new Error(cancel)))
   }
 

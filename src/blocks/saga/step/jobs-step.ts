@@ -14,12 +14,14 @@ import { handlingNames } from '../../queue/job-options.ts'
 import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { participantOf } from '../../transaction/participant.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
+import { decode } from '../attempt/step-result.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { JobsOptions, Step } from '../steps.ts'
 import {
   callbackOf,
+  cancelOpenJobs,
   closeFanOut,
   type FanOutId,
   fanOutId,
@@ -40,7 +42,6 @@ import { awaitMessage } from './receive-step.ts'
 import { runStep } from './run-step.ts'
 
 const JOBS_MAX = 100_000
-const CANCELLATIONS_AT_ONCE = 32
 /**
  * The number of extra writes in each commit that adds jobs. One updates the step's record, one writes the row that
  * tracks the jobs' progress, and one registers the queue from which the saga's workers collect the results.
@@ -105,7 +106,9 @@ export function jobsStep(
         await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
       if (jobs !== undefined && 'failed' in end)
         await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), false)
-      await wrapUndo(scheduler, name, undo)?.(step)
+      const read = (stored: unknown) =>
+        resultsOf(scheduler, { jobs }, decode(stored), (_, request) => scheduler.journal.withRetries(request))
+      await wrapUndo(scheduler, name, undo, read)?.(step)
     }
     const existing = scheduler.register(call, compensationOf({ undo: compensate }))
     if (existing?.end !== undefined)
@@ -313,21 +316,10 @@ async function cancelJobs(
   signal: AbortSignal,
 ): Promise<void> {
   const fanOut = fanOutOf(scheduler, jobs)
-  const found = await readState(scheduler.context.store, fanOut)
-  const collected = found && new IndexSet(found.state)
-  const open = Array.from({ length: jobs.added }, (_, index) => index).filter(
-    (index) => collected?.has(index) === false,
-  )
-  // Cancel in reverse order, so that waiting jobs are cancelled before running ones. Cancelling a running job first
-  // would free its worker to start the next waiting job.
-  while (open.length > 0) {
+  await cancelOpenJobs(scheduler.context.store, fanOut, jobs.added, async (id) => {
     signal.throwIfAborted()
-    await Promise.all(
-      open
-        .splice(-CANCELLATIONS_AT_ONCE)
-        .map((index) => source.cancel(jobs.queue, jobIdOf(fanOut, index), reason)),
-    )
-  }
+    return source.cancel(jobs.queue, id, reason)
+  })
   await awaitAbortedHandlers(scheduler.context, jobs.queue, jobIdOf(fanOut, ''), signal)
 }
 
@@ -337,14 +329,15 @@ async function cancelJobs(
  */
 async function resultsOf(
   scheduler: StepScheduler,
-  { jobs }: StepRecord,
+  { jobs }: { readonly jobs?: JobsRecord | undefined },
   stored: unknown,
+  send = withStore,
 ): Promise<unknown[]> {
   if (jobs?.outcomes === undefined) return stored as unknown[]
   const ends =
     jobs.outcomes === 'journal'
       ? (stored as readonly JobEnd[])
-      : await withStore(scheduler, () =>
+      : await send(scheduler, () =>
           readOutcomes(scheduler.context.store, fanOutOf(scheduler, jobs), jobs.count),
         )
   const results = ends.map((end): unknown => {

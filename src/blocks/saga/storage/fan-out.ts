@@ -21,6 +21,8 @@ import {
 // Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
 // outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
 
+const CANCELLATIONS_AT_ONCE = 32
+
 /** Identifies one call of `steps.jobs`. The token is never reused, even if the saga's id is. */
 export interface FanOutId {
   readonly saga: string
@@ -149,6 +151,24 @@ export async function readOutcomes(store: KeyValueStore, fanOut: FanOutId, count
   const found = Object.keys(all).length
   if (found === count) return all
   throw new DureError('corrupt', `${what} cannot be read: ${found} of ${count} are stored`)
+}
+
+/** Cancels those of the first `added` jobs whose outcomes have not been collected, so a repeated call skips the rest. */
+export async function cancelOpenJobs(
+  store: KeyValueStore,
+  fanOut: FanOutId,
+  added: number,
+  cancel: (id: string) => Promise<unknown>,
+): Promise<void> {
+  const found = await readState(store, fanOut)
+  const collected = found && new IndexSet(found.state)
+  const open = Array.from({ length: added }, (_, index) => index).filter(
+    (index) => collected?.has(index) === false,
+  )
+  // Cancel in reverse order, so that waiting jobs are cancelled before running ones. Cancelling a running job first
+  // would free its worker to start the next waiting job.
+  while (open.length > 0)
+    await Promise.all(open.splice(-CANCELLATIONS_AT_ONCE).map((index) => cancel(jobIdOf(fanOut, index))))
 }
 
 /**

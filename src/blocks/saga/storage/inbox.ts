@@ -36,6 +36,8 @@ export interface Inbox {
   /** The reason, if the saga was cancelled. */
   readonly cancel?: string
   readonly cancelledAt?: number
+  /** The reason, if the saga is to be stopped by the worker that has claimed it. */
+  readonly stop?: string | undefined
   /** Until this time the run does not wait in memory, because an operator wants to change it. */
   readonly suspendUntil?: number
 }

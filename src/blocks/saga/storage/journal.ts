@@ -10,6 +10,7 @@ import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { retry } from '../../core/retry.ts'
+import { discardDeadJobsOfRun } from './dead-jobs.ts'
 import { deleteRows } from './delete-rows.ts'
 import { deleteFanOuts } from './fan-out.ts'
 import {
@@ -37,6 +38,7 @@ import {
   type StepRecord,
   stepOf,
 } from './saga-rows.ts'
+import { requestedStop, stoppedRows, stoppedState } from './stop-request.ts'
 import { withKeyTargets } from './used-id.ts'
 
 export const LOSS_CAUSES =
@@ -100,6 +102,7 @@ export class Journal {
    * lacks, so the journal must not be cached.
    */
   #unconfirmedCommits = 0
+  readonly #stop = new AbortController()
 
   private constructor(
     context: BlockContext,
@@ -135,8 +138,8 @@ export class Journal {
   ): Promise<Journal | undefined> {
     const { store } = context
     const { saga, id, signal } = claimed
-    const keys = (['run', 'in', 'used'] as const).map((part) => rowKey(saga, part, id))
-    const [run, inbox, used] = await getMany(store, keys, { signal })
+    const keys = (['run', 'in', 'used', 'interrupt'] as const).map((part) => rowKey(saga, part, id))
+    const [run, inbox, used, request] = await getMany(store, keys, { signal })
     if (!run!.exists) return undefined
     const record = readRun(run!, `the saga ${saga}/${id}`)
     const journal = new Journal(
@@ -145,6 +148,9 @@ export class Journal {
       { record, version: run!.version },
       readInbox(saga, id, inbox!),
     )
+    journal.#noteStop(journal.inbox.stop ?? requestedStop(request!, `${saga}/${id}`, record))
+    // A stop needs no steps, which may be malformed.
+    if (journal.stopSignal.aborted) return journal
     // The process of an earlier release that wrote this run may have written others.
     if (await isUnlisted(store, { saga, id, run: record }, { signal })) await store.delete(sentinelKey(saga))
     if (record.hasStaleSteps) await journal.#deleteStaleSteps()
@@ -232,6 +238,7 @@ export class Journal {
     const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
     const comparisons = [claim, this.#runRow()]
     const { store } = this.#context
+    await this.withRetries(() => discardDeadJobsOfRun(this.#context, saga, id))
     const deleteAll = async () =>
       (await deleteFanOuts(store, saga, id, comparisons)) && deleteRows(store, steps, comparisons)
     if (!(await this.withRetries(deleteAll))) throw claimLost(this.claimed)
@@ -266,6 +273,16 @@ export class Journal {
     const stored = await this.#context.store.get(this.#inbox.key, { signal })
     // Keep the newer version of the inbox, because the responses to two reads may arrive out of order.
     if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
+    this.#noteStop(this.inbox.stop)
+  }
+
+  /** Aborts once `run.stop` is known to have been called. Its reason is an error with the caller's reason as its message. */
+  get stopSignal(): AbortSignal {
+    return this.#stop.signal
+  }
+
+  #noteStop(reason: string | undefined): void {
+    if (reason !== undefined) this.#stop.abort(new DureError('stopped', reason))
   }
 
   /** Stores the record of a step, atomically with `more`. Throws `lease-lost` if another worker has claimed the saga. */
@@ -350,9 +367,22 @@ export class Journal {
 
   /**
    * Stores the state of the saga, and releases the claim. Returns false if the inbox has changed: then the worker keeps
-   * the claim, and `inbox` is up to date.
+   * the claim, and `inbox` is up to date. Throws the reason of `stopSignal` if the saga is to be stopped instead.
    */
   async release(record: RunRecord, more: readonly Operation[] = []): Promise<boolean> {
+    this.stopSignal.throwIfAborted()
+    return this.#release(record, more)
+  }
+
+  /** Ends the saga after `stopSignal` has aborted. */
+  async releaseStopped(): Promise<void> {
+    const { saga, id } = this.claimed
+    const { message } = this.stopSignal.reason as Error
+    const record = stoppedState(this.run, message, this.#context.runtime.clock.wallMs())
+    while (!(await this.#release(record, stoppedRows(saga, id, record, message))));
+  }
+
+  async #release(record: RunRecord, more: readonly Operation[]): Promise<boolean> {
     const own = this.#runRow()
     const { saga, id, leave, keyTargets } = this.claimed
     const queueRow = enqueueSaga(saga, id, record, this.#context.runtime.clock.wallMs())

@@ -7,6 +7,7 @@ import {
   describeCleanup,
   type Frontier,
   isCancelled,
+  isStopped,
   logRange,
   markRepaired,
   nextOrderOf,
@@ -105,6 +106,9 @@ function keysAfterRestart(run: RunRecord, steps: ReadonlyMap<string, StepRecord>
   return { generation: generation + 1, base: before.base, steps: next }
 }
 
+const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
+  child !== undefined && 'failed' in end && end.failed.code === 'stopped'
+
 /** Starts a compensated saga again, as a new generation. Returns false if it is not `undone`. */
 export async function restartSaga(
   context: BlockContext,
@@ -117,10 +121,14 @@ export async function restartSaga(
   const isRestarted = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
     const parent = run.owner ?? run.parent
+    if (isStopped(run)) return [undefined, false]
     if (phase !== 'undone' || (isBulk && (isCancelled(run) || parent || isClaimed))) return [undefined, false]
     if (parent !== undefined)
       refuseArgument(`the saga ${saga}/${id} is a child`, `retry or restart ${parent.saga}/${parent.id}`)
     if (isClaimed) throw beingRemoved(saga, id)
+    const steps = await readSteps(context, saga, id, call)
+    // A new child would repeat the effects of a stopped one, which were not compensated.
+    if (isBulk && [...steps.values()].some(hasStoppedChild)) return [undefined, false]
     const next: RunRecord = {
       ...rest,
       phase: 'running',
@@ -131,7 +139,7 @@ export async function restartSaga(
       repaired: undefined,
       holds: undefined,
       listedAs: undefined,
-      keptKeys: keysAfterRestart(run, await readSteps(context, saga, id, call)),
+      keptKeys: keysAfterRestart(run, steps),
     }
     const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
     return [{ run: next, inbox: { messages: [], keys: [] }, more }, true]

@@ -14,9 +14,9 @@ import { hashOf } from '../../queue/keys/group-rows.ts'
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
  * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
- * `run-index.ts`; `incoming`: see `incoming.ts`; `tombstone`: see `tombstone.ts`.
+ * `run-index.ts`; `incoming`: see `incoming.ts`; `interrupt`: see `stop-request.ts`; `tombstone`: see `tombstone.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'incoming' | 'list' | 'log' | 'run' | 'tombstone' | 'used'
+type Part = 'end' | 'fan' | 'in' | 'incoming' | 'interrupt' | 'list' | 'log' | 'run' | 'tombstone' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -64,7 +64,9 @@ export interface RunRecord {
   readonly waitsFor?: readonly string[]
   /** In a compensation: when the function ended or was cancelled. Earlier releases do not record it. */
   readonly stoppedAt?: number
-  /** Why the saga is compensated. */
+  /** The generation that `run.stop` ended, with the phase `undone`. An earlier release may have restarted it since. */
+  readonly stoppedIn?: number
+  /** Why the saga is compensated or stopped. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
   /** See `Failure`. */
@@ -235,6 +237,8 @@ export interface StepRecord {
    * lost.
    */
   readonly takenFrom?: readonly string[]
+  /** The name of the message that a branch of `steps.race` waits for. */
+  readonly racesFor?: string
   readonly jobs?: JobsRecord
   /** The child saga of `steps.call`. */
   readonly child?: { readonly saga: string; readonly id: string }
@@ -294,6 +298,8 @@ export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boo
   error !== undefined &&
   errorDetails === undefined &&
   (scopesUndo ?? /^(it was cancelled|its parent saga)/.test(error))
+
+export const isStopped = ({ stoppedIn, generation = 0 }: RunRecord): boolean => stoppedIn === generation
 
 type StepRecords = ReadonlyMap<string, StepRecord>
 type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
@@ -395,13 +401,17 @@ export function childId({ id, step, generation, round }: Parent): string {
 
 /** Decodes the `end` row of a saga. */
 export function readEnd(stored: Row, saga: string): StepEnd {
-  const { error, errorDetails, listedAs, ...result } = readRecord<{
+  const { error, errorDetails, listedAs, isStopped, ...result } = readRecord<{
+    readonly isStopped?: true
     readonly listedAs?: string
     readonly error?: string
     readonly errorDetails?: ErrorDetails
     readonly result?: unknown
   }>(stored, `the end of the saga ${saga}`)
-  return error === undefined ? result : { failed: { message: error, details: errorDetails, listedAs } }
+  if (error === undefined) return result
+  return {
+    failed: { message: error, details: errorDetails, listedAs, ...(isStopped && { code: 'stopped' }) },
+  }
 }
 
 export const rowKey = (saga: string, part: Part, id = '', step?: string): Uint8Array =>

@@ -7,8 +7,8 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
+import { decodeLive } from '../../queue/handle/job-state.ts'
 import { possibleKeys, withdraw } from '../../queue/job-moves.ts'
-import { decodeJob, kindOf } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
@@ -45,12 +45,16 @@ interface Snapshot {
    * Whether a worker has claimed the saga, even if that worker has since died. If so, only the inbox may be changed.
    */
   readonly isClaimed: boolean
+  /** The session of that worker, unless its claim has been taken from it. */
+  readonly session: string | undefined
 }
 
 interface Update {
   readonly inbox?: Inbox
   /** The saga's new state, allowed only while no worker has claimed it. Setting it makes the saga due immediately. */
   readonly run?: RunRecord
+  /** When the saga is due instead. */
+  readonly dueAt?: number
   readonly more?: readonly Operation[]
 }
 
@@ -90,9 +94,9 @@ export async function updateSaga<Value>(
     if (at === -1) continue
     const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
     const inbox = readInbox(saga, id, storedInbox!)
-    const waiting = kindOf(queueRow.key) === 'run' ? undefined : decodeJob(queueRow)
-    const isClaimed = waiting === undefined || waiting.by !== undefined || waiting.isLost === true
-    const [update, value] = await decide({ run, inbox: inbox.inbox, isClaimed })
+    const { job: waiting, session } = decodeLive(queueRow)
+    const isClaimed = session !== undefined || waiting.isLost === true
+    const [update, value] = await decide({ run, inbox: inbox.inbox, isClaimed, session })
     if (update === undefined) return value
     const operations: Operation[] = [...(update.more ?? [])]
     if (update.inbox !== undefined) operations.push(putInbox(inbox, update.inbox))
@@ -102,12 +106,12 @@ export async function updateSaga<Value>(
       // A saga that is due already keeps its place in the queue.
       const next: RunRecord = {
         ...rest,
-        dueAt: run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs,
+        dueAt: update.dueAt ?? (run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs),
       }
       operations.push(...putRun(saga, id, next, run))
       if (run.phase !== next.phase || run.dueAt !== next.dueAt)
         operations.push(
-          ...withoutRepeats([...withdraw(runtime, queue, waiting!), ...enqueueSaga(saga, id, next, nowMs)]),
+          ...withoutRepeats([...withdraw(runtime, queue, waiting), ...enqueueSaga(saga, id, next, nowMs)]),
         )
     }
     const comparisons = [
@@ -157,6 +161,7 @@ export async function sendMessage(
     id,
     call,
     ({ run, inbox, isClaimed }) => {
+      if (key !== undefined && inbox.keys.includes(key)) return [undefined, true]
       if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
       if (generation !== undefined && generation !== (run.generation ?? 0)) return [undefined, false]
       const next = withMessage(
@@ -197,6 +202,7 @@ export async function cancelSaga(
     }
     switch (phase) {
       case 'running':
+        if (inbox.stop !== undefined) return [undefined, false]
         return [{ inbox: { cancelledAt, ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
       case 'stuck':
         return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]

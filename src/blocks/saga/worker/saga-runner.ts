@@ -22,6 +22,7 @@ import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
 import { blocksCompensation, NEVER, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
+import { logUnreceived } from '../unreceived.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import type { Execution } from './execution.ts'
@@ -56,6 +57,8 @@ export class SagaRunner {
   readonly #held: HeldRuns
   readonly #residents: ResidentRuns
   readonly #journals = new JournalCache()
+  /** The journals of the claimed sagas, by id. */
+  readonly #open = new Map<string, Journal>()
   #isStopped = false
 
   /** It also processes the sagas that have ended, until `closed` fires. */
@@ -83,6 +86,17 @@ export class SagaRunner {
     await this.#ended.processDue()
   }
 
+  /** Processes the ended sagas now. */
+  wake(): void {
+    this.#ended.wake()
+  }
+
+  /** Aborts a compensation of this saga, if the saga is to be stopped. After an error, the compensation runs to its end. */
+  checkStop(id: string): void {
+    const journal = this.#open.get(id)
+    if (!this.running.has(id)) void Promise.allSettled([journal?.readInbox()])
+  }
+
   /** Suspends the runs that wait in memory, and lets no other wait there. */
   suspendWaiting(): void {
     this.#residents.close()
@@ -107,19 +121,26 @@ export class SagaRunner {
       journal ??= await Journal.open(this.#context, claimed, this.#journals.take(claimed.id, attempt))
       if (journal === undefined)
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
+      this.#open.set(claimed.id, journal)
+      journal.stopSignal.throwIfAborted()
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
       if (attempt > LOST_CLAIMS_MAX) while (!(await this.#stuck.awaitOperator(journal, reason)));
       // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.
       else while (!(await this.#runOnce(journal)));
     } catch (error) {
+      if (journal?.stopSignal.aborted && error === journal.stopSignal.reason)
+        return await journal.releaseStopped()
       const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
       if (isStoreError || claimed.signal.aborted) throw error
       await markStuck(this.#context, claimed, error)
       this.#stuck.report(claimed.id, errorText(error), error)
+    } finally {
+      if (this.#open.get(claimed.id) === journal) this.#open.delete(claimed.id)
     }
   }
 
   async #runOnce(journal: Journal): Promise<boolean> {
+    journal.stopSignal.throwIfAborted()
     if (journal.run.phase === 'undoing') return this.#compensate(journal, undefined)
     if (journal.run.repair !== undefined && journal.inbox.cancel === undefined)
       return isRewinding(journal) ? this.#compensate(journal, undefined) : this.#repair(journal)
@@ -154,6 +175,7 @@ export class SagaRunner {
       case 'returned':
         return this.#complete(journal, execution, outcome.result as Returned | Continuation)
       case 'threw': {
+        journal.stopSignal.throwIfAborted()
         await resident?.resume()
         const isCancelled = execution.isCancellation(outcome.error)
         if (!isCancelled && (await this.#held.hold(journal, execution, outcome.error))) return true
@@ -340,6 +362,8 @@ export class SagaRunner {
       { ...run, phase, endedAt, dueAt, isHeld: undefined, replayFailures: undefined },
       [put],
     )
+    if (isReleased && !this.#definition.isInternal)
+      logUnreceived(this.#context, claimed.saga, claimed.id, journal)
     if (isReleased) eager?.ended(end)
     if (isReleased && run.parent !== undefined) this.#ended.wake()
     return isReleased

@@ -16,6 +16,8 @@ import { idOfInbox } from '../storage/inbox.ts'
 import { deliverIncoming, isIncomingKey } from '../storage/incoming.ts'
 import { Journal } from '../storage/journal.ts'
 import { NEVER, queueOf, type RunRecord, rowKey } from '../storage/saga-rows.ts'
+import { isStopKey } from '../storage/stop-request.ts'
+import { finishStops } from '../storage/stop-run.ts'
 import { EagerStart } from './eager-start.ts'
 import { JobCollector } from './job-collector.ts'
 import { SagaClaim } from './saga-claim.ts'
@@ -43,6 +45,8 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   #releaseReason: DureError | undefined
   /** Aborts when a transaction may have committed a message or a cancellation. */
   #incoming = new AbortController()
+  /** Aborts when a request to stop a saga may have been stored. */
+  #stops = new AbortController()
 
   constructor(context: BlockContext, session: ClaimSession, definition: SagaDefinition) {
     const { name, version, concurrency, perKey, onTrouble } = definition
@@ -59,6 +63,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     this.#runner = new SagaRunner(context, definition, this.#eagerStarts, this.#closed.signal)
     this.#collector = new JobCollector(context, definition, this.#closed.signal)
     void this.#deliver()
+    void this.#finishStops()
     // `#listen` resolves when the store is closed. At that point, stop the periodic scan for ended sagas too, so that
     // its timer does not keep the process alive.
     void this.#listen().then(() => this.#closed.abort())
@@ -78,6 +83,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     // The worker is about to close, and what waits in memory would hide the messages that are due.
     this.#runner.suspendWaiting()
     if (this.#claims.size > 0) return undefined
+    await finishStops(this.#context, this.#definition, {})
     await this.#runner.processDue()
     await deliverIncoming(this.#context, this.#definition.name, {})
     return (await this.#collector.collectNow()) && this.#claims.size === 0 ? this.loop.ifIdle() : undefined
@@ -130,12 +136,13 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
     const collector = this.#collector
     return task.loop(signal, async () => {
-      // Without its separator, the prefix `in` also covers `incoming`.
+      // Without its separator, the prefix `in` also covers `incoming` and `interrupt`.
       const range = prefixRange(rowKey(this.#definition.name, 'in').slice(0, -1))
       const watch = this.#context.store.watch(range, { signal })
       await watch.ready
       task.succeeded()
       this.#incoming.abort()
+      this.#stops.abort()
       // Make the running sagas reread their inboxes, because messages may have arrived before the watch was ready. A
       // saga that is claimed later reads its inbox anyway.
       for (const id of new Set([...this.#runner.running.keys(), ...this.#eagerStarts.keys()]))
@@ -144,6 +151,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
         for await (const { key } of watch) {
           const id = idOfInbox(key)
           if (isIncomingKey(key)) this.#incoming.abort()
+          else if (isStopKey(key)) this.#stops.abort()
           else if (id === '') collector.addSource(key)
           else this.#notify(id)
         }
@@ -164,10 +172,24 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     })
   }
 
+  #finishStops(): Promise<void> {
+    const { signal } = this.#closed
+    const task = new SagaTask(this.#context, this.#definition, 'stop sagas')
+    signal.addEventListener('abort', () => this.#stops.abort())
+    return task.loop(signal, async () => {
+      this.#stops = new AbortController()
+      const { finished, left } = await finishStops(this.#context, this.#definition, { signal })
+      task.succeeded()
+      if (finished > 0) this.#runner.wake()
+      await pause(this.#context.runtime, left > 0 ? REDELIVERY_MS : NEVER, this.#stops.signal)
+    })
+  }
+
   #notify(id: string): void {
     const eager = this.#eagerStarts.get(id)
     if (eager !== undefined) eager.mayHaveMessages = true
     void this.#runner.running.get(id)?.onMessage()
+    this.#runner.checkStop(id)
   }
 
   /** Runs a claimed saga. Resolves when it frees its slot, which an idle saga does before its claim ends. */

@@ -227,6 +227,7 @@ const errorCodes: Record<ErrorCode, true> = {
   'not-unique': true,
   'job-failed': true,
   'step-failed': true,
+  stopped: true,
   undone: true,
   'unknown-event': true,
   'lease-lost': true,

@@ -187,6 +187,7 @@ const ERROR_CODE_NUMBERS: Readonly<Record<ErrorCode, number>> = {
   'job-cancelled': 28,
   'job-expired': 29,
   'not-unique': 30,
+  stopped: 31,
 }
 
 const ERROR_CODES: readonly (ErrorCode | undefined)[] = Object.entries(ERROR_CODE_NUMBERS).reduce(

@@ -20,6 +20,7 @@ const DUE_MS = msSql(
   `case when run->'inMemory'->'dueAt' = run->'dueAt' then run->'inMemory'->'untilMs' else run->'dueAt' end`,
 )
 const IS_WAITING = `run->>'phase' in ('running', 'undoing') and jsonb_typeof(run->'waitsFor') = 'array' and ${DUE_MS} > ${NOW_MS}`
+const IS_STOPPED = `run->'stoppedIn' = coalesce(run->'generation', '0')`
 const PARENT = `coalesce(run->'owner', run->'parent')`
 
 /** Returns the SQL that creates the view `saga_runs`. Its columns are public API. `schema` is a quoted identifier. */
@@ -31,7 +32,8 @@ export const sagaRunsViewSql = (schema: string): string =>
   owner.name as saga,
   ${intSql(`run->'version'`)} as version,
   run->>'group' as key,
-  case when ${IS_WAITING} then 'waiting' when ${IS_VALID} then run->>'phase' else 'stuck' end as state,
+  case when ${IS_WAITING} then 'waiting' when ${IS_STOPPED} then 'stopped'
+    when ${IS_VALID} then run->>'phase' else 'stuck' end as state,
   ${schema}.decode_json(${valueSql(schema, `${kindSql('log')} || rest || ${NUL}`)})->'input' as input,
   ${schema}.decode_json(${storedSql(schema, 'value', `${kindSql('end')} || rest`)})->'result' as result,
   case when ${IS_VALID} then coalesce(run->'stuck'->>'reason', run->'replayFailures'->>'reason', run->>'error')

@@ -8,6 +8,10 @@ const stepName = z.string().min(1).max(1_000)
 const from = stepName
   .optional()
   .meta({ description: 'Also compensates and repeats this step and the later ones.' })
+const acceptChanges = z.boolean().optional().meta({
+  description:
+    'Lets changed code fail a run, end it or begin a new wait before it is back where it had stopped.',
+})
 
 /** The routes with which an operator repairs and deletes runs. */
 export const sagaOperatorRoutes: readonly Route[] = [
@@ -17,12 +21,12 @@ export const sagaOperatorRoutes: readonly Route[] = [
     path: '/v1/sagas/{saga}/runs/{id}/retry',
     summary: 'Resumes a stuck run at its failed step.',
     params: runParams,
-    body: z.strictObject({ from }),
+    body: z.strictObject({ from, accept_changes: acceptChanges }),
     response: changed,
     handle: async ({ dure, params, body, call }) => ({
       changed: await remoteSaga(dure, params.saga)
         .get(params.id)
-        .retry({ ...body, ...call }),
+        .retry({ from: body.from, acceptChanges: body.accept_changes, ...call }),
     }),
   }),
   route({
@@ -60,11 +64,16 @@ export const sagaOperatorRoutes: readonly Route[] = [
       state: z.enum(['stuck', 'undone']),
       key: runKey,
       from,
+      accept_changes: acceptChanges,
       limit: z.int().min(1).optional().meta({ description: 'Maximum number of runs (default: all).' }),
     }),
     response: z.object({ retried: z.int() }),
-    handle: async ({ dure, params, body, call }) => ({
-      retried: await remoteSaga(dure, params.saga).retryMany({ ...body, ...call }),
+    handle: async ({ dure, params, body: { accept_changes, ...body }, call }) => ({
+      retried: await remoteSaga(dure, params.saga).retryMany({
+        ...body,
+        acceptChanges: accept_changes,
+        ...call,
+      }),
     }),
   }),
   route({

@@ -115,3 +115,24 @@ test('failed runs are paged, read with their results, retried from a step and in
     kept: [],
   })
 })
+
+test.each(['/a/retry', ''])('a run is stopped, and changed code is accepted (route %j)', async (path) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  let isChanged = false
+  const trip = dure.saga('trip', (steps) => (isChanged ? 'early' : steps.receive('go')))
+  await using _worker = await trip.work()
+  const state = (id: string) => expect.poll(async () => (await call(`GET ${RUNS}/${id}`)).body.state)
+  for (const id of ['a', 'b']) {
+    await trip.start(undefined, { id })
+    await state(id).toBe('waiting')
+  }
+  expect((await call(`POST ${RUNS}/b/stop`, { reason: 'gone' })).body).toEqual({ changed: true })
+  expect((await call(`GET ${RUNS}?state=stopped`)).body.items).toMatchObject([{ id: 'b', error: 'gone' }])
+  isChanged = true
+  await trip.get('a').send('go')
+  await state('a').toBe('stuck')
+  if (path === '') await call('POST /v1/sagas/trip/retry', { state: 'stuck', accept_changes: true })
+  else await call(`POST ${RUNS}${path}`, { accept_changes: true })
+  await state('a').toBe('done')
+})

@@ -75,16 +75,27 @@ const sagaCounts = z.object({
 const sagaPage = pageOf(sagaCounts)
 
 const runName = z.object({ saga: z.string(), id: z.string() })
-export const runState = z.enum(['running', 'waiting', 'undoing', 'done', 'undone', 'stuck'])
+export const runState = z.enum(['running', 'waiting', 'undoing', 'done', 'undone', 'stuck', 'stopped'])
 const runSummary = runName.extend({
   version: z.int(),
   key: z.string().optional(),
   generation: z.int().optional().meta({ description: 'How often the run has continued as new.' }),
-  state: runState.meta({ description: '`undoing` and `undone`: being compensated, and compensated.' }),
+  state: runState.meta({
+    description:
+      '`undoing` and `undone`: being compensated, and compensated. `stopped`: ended without compensation.',
+  }),
   awaits_repair: z
     .boolean()
     .optional()
-    .meta({ description: 'True if it is stuck because `onError` held it.' }),
+    .meta({ description: 'True if it is stuck because `undoOn` or `onError` held it.' }),
+  retry_at_ms: z
+    .number()
+    .optional()
+    .meta({ description: 'When a held run retries by itself. Absent if it waits for an operator.' }),
+  cleanup_steps: z.array(z.string()).readonly().optional().meta({
+    description:
+      'The steps that a held run ran after its failure, as in a `catch` block. Only a retry with `from` passes them.',
+  }),
   is_cancelled: z
     .boolean()
     .optional()
@@ -103,7 +114,7 @@ const runSummary = runName.extend({
 const runPage = pageOf(runSummary)
 const step = z.object({
   name: z.string(),
-  state: z.enum(['done', 'failed', 'running', 'undone', 'waiting']),
+  state: z.enum(['done', 'failed', 'running', 'stopped', 'undone', 'waiting']),
   began_at_ms: z.number(),
   ended_at_ms: z.number().optional(),
   due_at_ms: z.number().optional().meta({ description: 'When the step is retried, or its wait ends.' }),
@@ -321,6 +332,21 @@ export const sagaRoutes: readonly Route[] = [
     response: changed,
     handle: async ({ dure, params, body, call }) => ({
       changed: await remoteSaga(dure, params.saga).get(params.id).cancel(body.reason, call),
+    }),
+  }),
+  route({
+    operationId: 'stopSagaRun',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs/{id}/stop',
+    tag,
+    summary: 'Permanently ends a run, its children and its jobs, and compensates nothing.',
+    description: 'If a worker is running it, the run is `stopped` once its aborted handlers have returned.',
+    access: 'write',
+    params: runParams,
+    body: z.strictObject({ reason: z.string().max(2_000).optional() }),
+    response: changed,
+    handle: async ({ dure, params, body, call }) => ({
+      changed: await remoteSaga(dure, params.saga).get(params.id).stop(body.reason, call),
     }),
   }),
 ]

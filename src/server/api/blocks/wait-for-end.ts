@@ -6,6 +6,7 @@ const STATE_CODES: readonly ErrorCode[] = [
   'job-failed',
   'job-cancelled',
   'job-expired',
+  'stopped',
   'undone',
   // The result was lost, or is not kept.
   'invalid',

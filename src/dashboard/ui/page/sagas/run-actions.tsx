@@ -2,7 +2,7 @@ import type { RunDetails, RunStep } from '../../../../server/api/blocks/saga-rou
 import type { Changed } from '../../../../server/api/schemas.ts'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
-import { isCompensating, isCompensationFailing, sagaText } from './saga-state.tsx'
+import { awaitsCode, isCompensating, isCompensationFailing, isPatch, sagaText } from './saga-state.tsx'
 
 async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
   const { changed } = await send<Partial<Changed>>(
@@ -37,13 +37,18 @@ const JsonField = ({ title }: { readonly title: string }) => (
 
 function FromField({ run }: { readonly run: RunDetails }) {
   const { retry } = sagaText.value
-  const completed = run.steps.filter(({ state }) => state === 'done')
+  const { cleanup_steps: cleanup } = run
+  // Only a retry from before the cleanup steps compensates them, and the last such step is the one that failed.
+  const cleanupAt = run.steps.findIndex(({ name }) => cleanup?.includes(name))
+  const completed = (
+    cleanup ? run.steps.slice(0, cleanupAt) : run.steps.filter(({ state }) => state === 'done')
+  ).filter((step) => !isPatch(step))
   if (!run.awaits_repair || completed.length === 0) return null
   return (
     <label>
       {retry.from}
-      <select name="from">
-        <option value="">{retry.keep}</option>
+      <select name="from" required={cleanup !== undefined}>
+        <option value="">{cleanup ? retry.choose : retry.keep}</option>
         {completed.map(({ name }) => (
           <option key={name} value={name}>
             {retry.repeat(name)}
@@ -54,6 +59,22 @@ function FromField({ run }: { readonly run: RunDetails }) {
   )
 }
 
+const AcceptField = () => (
+  <label class="choice">
+    <input type="checkbox" name="accept" />
+    {sagaText.value.retry.accept}
+  </label>
+)
+
+const ReasonField = () => (
+  <label>
+    {sagaText.value.cancel.reason}
+    <input name="reason" />
+  </label>
+)
+
+const acceptedIn = (fields: FormData) => ({ accept_changes: fields.has('accept') || undefined })
+
 interface RetryAllProps {
   readonly saga: string
   readonly filter: { readonly state: 'stuck' | 'undone'; readonly key: string | undefined }
@@ -62,10 +83,14 @@ interface RetryAllProps {
 export function RetryAllButton({ saga, filter }: RetryAllProps) {
   const { scope, [filter.state]: text } = sagaText.value.retryAll
   const title = text.title(filter.key === undefined ? saga : scope(saga, filter.key))
-  const run = async (): Promise<string> =>
-    text.done((await send<{ retried: number }>('POST', apiPath`/v1/sagas/${saga}/retry`, filter)).retried)
+  const run = async (fields: FormData): Promise<string> => {
+    const body = { ...filter, ...acceptedIn(fields) }
+    return text.done(
+      (await send<{ retried: number }>('POST', apiPath`/v1/sagas/${saga}/retry`, body)).retried,
+    )
+  }
   return (
-    <ChangeButton confirm={{ ...text, title }} run={run}>
+    <ChangeButton confirm={{ ...text, title, fields: filter.state === 'stuck' && <AcceptField /> }} run={run}>
       {text.verb}
     </ChangeButton>
   )
@@ -73,17 +98,24 @@ export function RetryAllButton({ saga, filter }: RetryAllProps) {
 
 /** The buttons that apply to a run in its state. */
 export function RunActions({ run }: { readonly run: RunDetails }) {
-  const { signal, retry, restart, cancel } = sagaText.value
+  const { signal, retry, restart, cancel, stop } = sagaText.value
   const hasEnded = run.ended_at_ms !== undefined
-  const isCancellable = run.state !== 'undone' && !isCompensating(run)
+  const isCancellable = run.state !== 'undone' && run.state !== 'stopped' && !isCompensating(run)
   return (
     <>
       {run.state === 'stuck' && (
         <ChangeButton
           isPrimary
-          confirm={{ ...retry, title: retry.title(run.id), fields: <FromField run={run} /> }}
+          confirm={{
+            ...retry,
+            title: retry.title(run.id),
+            detail: run.cleanup_steps ? retry.cleanup(run.cleanup_steps.join(', ')) : retry.detail,
+            fields: awaitsCode(run) ? <AcceptField /> : <FromField run={run} />,
+          }}
           run={(fields) =>
-            change(run, 'retry', { from: fields.get('from') || undefined }).then(() => retry.done(run.id))
+            change(run, 'retry', { from: fields.get('from') || undefined, ...acceptedIn(fields) }).then(() =>
+              retry.done(run.id),
+            )
           }
         >
           {retry.verb}
@@ -127,12 +159,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
             ...cancel,
             title: cancel.title(run.id),
             isDestructive: true,
-            fields: (
-              <label>
-                {cancel.reason}
-                <input name="reason" />
-              </label>
-            ),
+            fields: <ReasonField />,
           }}
           run={async (fields) => {
             await change(run, 'cancel', { reason: fields.get('reason') || undefined })
@@ -140,6 +167,23 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           }}
         >
           {cancel.verb}
+        </ChangeButton>
+      )}
+      {!hasEnded && (
+        <ChangeButton
+          confirm={{
+            ...stop,
+            title: stop.title(run.id),
+            detail: run.parent ? stop.childDetail : stop.detail,
+            isDestructive: true,
+            fields: <ReasonField />,
+          }}
+          run={async (fields) => {
+            await change(run, 'stop', { reason: fields.get('reason') || undefined })
+            return stop.done(run.id)
+          }}
+        >
+          {stop.verb}
         </ChangeButton>
       )}
     </>

@@ -7,7 +7,7 @@ import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { RunActions } from './run-actions.tsx'
-import { RunBadge, runHref, sagaText } from './saga-state.tsx'
+import { awaitsCode, RunBadge, runHref, sagaText } from './saga-state.tsx'
 import { StepTimeline } from './step-timeline.tsx'
 
 const INTERVAL_MS = 1_000
@@ -33,13 +33,20 @@ export function RunPage({ saga, id }: { readonly saga: string; readonly id: stri
   )
 }
 
+function NextRetry({ run }: { readonly run: RunDetails }) {
+  const text = sagaText.value
+  if (run.retry_at_ms !== undefined) return <Time ms={run.retry_at_ms} />
+  return <>{awaitsCode(run) ? text.needsCode : text.needsOperator}</>
+}
+
 function Run({ run }: { readonly run: RunDetails }) {
   const text = sagaText.value
   const { started_at_ms, ended_at_ms, due_at_ms, trace, key, parent } = run
   const isCancellation = run.is_cancelled && run.state !== 'stuck'
+  const isStopped = run.state === 'stopped'
   return (
     <>
-      {run.error !== undefined && !isCancellation && (
+      {run.error !== undefined && !isCancellation && !isStopped && (
         <div class="banner bad">
           <ErrorReport message={run.error} details={run.error_details} />
         </div>
@@ -50,8 +57,10 @@ function Run({ run }: { readonly run: RunDetails }) {
           [text.ended, ended_at_ms !== undefined && <Time ms={ended_at_ms} />],
           [text.duration, ended_at_ms !== undefined && duration(ended_at_ms - started_at_ms)],
           [text.waitsFor, run.waits_for.length > 0 && run.waits_for.join(', ')],
-          [text.resumes, due_at_ms !== undefined && <Time ms={due_at_ms} />],
+          [text.nextRetry, run.state === 'stuck' && <NextRetry run={run} />],
+          [text.resumes, run.state !== 'stuck' && due_at_ms !== undefined && <Time ms={due_at_ms} />],
           [text.states.cancelled, isCancellation && run.error],
+          [text.reason, isStopped && run.error],
           [text.key, key && <a href={href(['sagas', run.saga], { key })}>{key}</a>],
           [text.parent, parent && <a href={runHref(parent)}>{`${parent.saga}/${parent.id}`}</a>],
           [text.version, run.version],

@@ -21,6 +21,7 @@ export const tones: Readonly<Record<RunState | RunStep['state'] | 'cancelled', T
   waiting: 'warn',
   undoing: 'warn',
   undone: 'neutral',
+  stopped: 'neutral',
   done: 'good',
   stuck: 'bad',
   failed: 'bad',
@@ -42,9 +43,17 @@ export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
   <>
     {run.state === 'undone' && <StateBadge of={run.is_cancelled ? 'cancelled' : 'failed'} />}{' '}
     <StateBadge of={run.state} />{' '}
+    {run.retry_at_ms !== undefined && <Badge tone="warn">{sagaText.value.retrying}</Badge>}
     {run.state === 'waiting' && isCompensating(run) && <StateBadge of="undoing" />}
   </>
 )
+
+/** Whether a run is stuck until a worker has code that can replay it. Such a run is due, but not for a retry. */
+export const awaitsCode = ({ state, due_at_ms, retry_at_ms }: RunSummary): boolean =>
+  state === 'stuck' && due_at_ms !== undefined && retry_at_ms === undefined
+
+/** Whether this entry of the journal is the record of `steps.patched`, and not a step. */
+export const isPatch = ({ name }: RunStep): boolean => name.startsWith('patched: ')
 
 /**
  * Whether a step's compensation is failing. `step.state` does not show that, because it describes the forward action.

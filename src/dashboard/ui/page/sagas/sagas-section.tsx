@@ -65,7 +65,7 @@ function SagaList() {
   )
 }
 
-const STATES = ['running', 'waiting', 'stuck', 'failed', 'undoing', 'undone', 'done'] as const
+const STATES = ['running', 'waiting', 'stuck', 'failed', 'undoing', 'undone', 'stopped', 'done'] as const
 
 function RunList({ saga }: { readonly saga: string }) {
   const text = sagaText.value
@@ -97,8 +97,10 @@ function RunList({ saga }: { readonly saga: string }) {
     {
       title: text.error,
       kind: 'text',
-      cell: ({ error, is_cancelled }) =>
-        error && <span class={`${is_cancelled ? 'quiet' : 'problem'} clamp`}>{error}</span>,
+      cell: ({ error, is_cancelled, state }) =>
+        error && (
+          <span class={`${is_cancelled || state === 'stopped' ? 'quiet' : 'problem'} clamp`}>{error}</span>
+        ),
     },
   ]
   return (

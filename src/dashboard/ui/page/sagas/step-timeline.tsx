@@ -5,7 +5,7 @@ import { Empty } from '../shell/loaded.tsx'
 import { Badge, duration, fullTime } from '../shell/parts.tsx'
 import { now } from '../state.ts'
 import { SkipButton } from './run-actions.tsx'
-import { isCompensationFailing, StateBadge, sagaText, tones } from './saga-state.tsx'
+import { isCompensationFailing, isPatch, StateBadge, sagaText, tones } from './saga-state.tsx'
 import { StepNotes } from './step-notes.tsx'
 
 const SHOWN_AT_FIRST = 200
@@ -17,11 +17,13 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
   const { steps, started_at_ms: fromMs } = run
   if (steps.length === 0) return <Empty text={text.noSteps} />
   const isOpen = ({ state }: RunStep): boolean => state === 'running' || state === 'waiting'
+  const nextBeganMs = ({ state }: RunStep, i: number) =>
+    state === 'stopped' ? undefined : steps[i + 1]?.began_at_ms
   // Compute when each step ended. A sleep step's end is not always recorded, so fall back on the next step's start.
   const ends = steps.map((step, i) =>
     Math.max(
       step.began_at_ms,
-      step.ended_at_ms ?? (isOpen(step) ? now.value : (steps[i + 1]?.began_at_ms ?? run.ended_at_ms ?? 0)),
+      step.ended_at_ms ?? (isOpen(step) ? now.value : (nextBeganMs(step, i) ?? run.ended_at_ms ?? 0)),
     ),
   )
   const lengthMs = ends.reduce((last, end) => Math.max(last, end), fromMs + 1) - fromMs
@@ -37,6 +39,16 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
       </div>
       <ol>
         {steps.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((step, i) => {
+          if (isPatch(step))
+            return (
+              <li key={step.name}>
+                <span class="quiet">{step.name}</span>
+                <span>
+                  <Badge tone="neutral">{text.patch}</Badge>
+                </span>
+                <div class="notes">{text.patchNote}</div>
+              </li>
+            )
           const beganMs = Math.max(fromMs, step.began_at_ms)
           const isBlocked = isCompensationFailing(step)
           const tookMs = Math.max(0, ends[i]! - beganMs)

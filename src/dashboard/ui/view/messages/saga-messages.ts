@@ -13,10 +13,18 @@ export const sagaMessages = sectionMessages(
       stuck: 'Stuck',
       undoing: 'Compensating',
       undone: 'Compensated',
+      stopped: 'Stopped',
       done: 'Done',
       failed: 'Failed',
       cancelled: 'Cancelled',
     },
+    retrying: 'Retries by itself',
+    nextRetry: 'Next retry',
+    needsOperator: 'Needs an operator',
+    needsCode: 'Needs other code',
+    reason: 'Reason',
+    patch: 'Patch',
+    patchNote: 'The run uses the new code from here on.',
     recentlyFailed: 'Failed in 24 h',
     failuresNote:
       'Up to 50 of the latest failures. The Compensated tab has all of them, and the cancelled runs.',
@@ -67,6 +75,10 @@ export const sagaMessages = sectionMessages(
       done: (id: string) => `Resumed ${id}.`,
       from: 'Completed steps',
       keep: 'Keep all results',
+      choose: 'Choose a step',
+      cleanup: (steps: string) =>
+        `After the failure, the run ran ${steps}, as in a catch or finally block. A plain retry would keep what that did, so choose a step to repeat from, or cancel the run.`,
+      accept: 'Accept changed code, even if it fails, ends or repeats work that a run has passed',
       repeat: (step: string) => `Compensate and repeat from ${step}`,
     },
     restart: {
@@ -99,6 +111,15 @@ export const sagaMessages = sectionMessages(
       reason: 'Reason (optional)',
       done: (id: string) => `Cancelled ${id}.`,
     },
+    stop: {
+      verb: 'Stop run',
+      title: (id: string) => `Stop ${id} without compensation?`,
+      detail:
+        'Completed steps keep their effects. Running steps, children and jobs are stopped. The run cannot be resumed or compensated later.',
+      childDetail:
+        'Completed steps keep their effects, and the run cannot be resumed. The step of its parent fails, which may compensate the parent. To avoid that, stop the parent instead.',
+      done: (id: string) => `Stopping ${id}.`,
+    },
     skip: {
       verb: 'Skip',
       label: (step: string) => `Skip ${step}`,
@@ -120,10 +141,18 @@ export const sagaMessages = sectionMessages(
       stuck: '막힘',
       undoing: '보상 중',
       undone: '보상됨',
+      stopped: '중지됨',
       done: '완료',
       failed: '실패',
       cancelled: '취소됨',
     },
+    retrying: '자동 재시도',
+    nextRetry: '다음 재시도',
+    needsOperator: '운영자 조치 필요',
+    needsCode: '다른 코드 필요',
+    reason: '사유',
+    patch: '패치',
+    patchNote: '여기서부터 새 코드를 사용합니다.',
     recentlyFailed: '24시간 내 실패',
     failuresNote: '최근 실패를 50개까지 표시합니다. 전체와 취소된 실행은 보상됨 탭에 있습니다.',
     runs: '실행',
@@ -173,6 +202,10 @@ export const sagaMessages = sectionMessages(
       done: (id) => `${id}을(를) 재개했습니다.`,
       from: '완료된 단계',
       keep: '모든 결과 유지',
+      choose: '단계 선택',
+      cleanup: (steps) =>
+        `실패 후 catch나 finally 블록처럼 ${steps} 단계가 실행되었습니다. 그대로 재시도하면 그 결과가 남으므로, 다시 실행할 단계를 고르거나 실행을 취소하세요.`,
+      accept: '변경된 코드가 실행을 실패시키거나 끝내거나 지난 작업을 반복하더라도 허용',
       repeat: (step) => `${step} 단계부터 보상하고 다시 실행`,
     },
     restart: {
@@ -202,6 +235,15 @@ export const sagaMessages = sectionMessages(
       detail: '이미 완료된 실행이라도 단계를 역순으로 보상합니다. 되돌릴 수 없습니다.',
       reason: '사유(선택)',
       done: (id) => `${id}을(를) 취소했습니다.`,
+    },
+    stop: {
+      verb: '실행 중지',
+      title: (id) => `${id}을(를) 보상 없이 중지할까요?`,
+      detail:
+        '완료된 단계의 효과는 그대로 남습니다. 실행 중인 단계, 자식, 작업은 중지됩니다. 이후에는 재개하거나 보상할 수 없습니다.',
+      childDetail:
+        '완료된 단계의 효과는 그대로 남고, 재개할 수 없습니다. 부모의 단계가 실패하므로 부모가 보상될 수 있습니다. 이를 피하려면 부모를 중지하세요.',
+      done: (id) => `${id}을(를) 중지하고 있습니다.`,
     },
     skip: {
       verb: '건너뛰기',

@@ -1,0 +1,167 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import { jobHandleOf } from '../../queue/inspect.ts'
+import { cancelOpenJobs, fanOutId } from './fan-out.ts'
+import { readRuns } from './find-runs.ts'
+import { idOfInbox } from './inbox.ts'
+import {
+  identityOf,
+  isStopped,
+  logRange,
+  NEVER,
+  REPAIR_MARKER,
+  type RunRecord,
+  readStep,
+  type StepRecord,
+  stepOf,
+} from './saga-rows.ts'
+import { putStopRequest, readStopRequest, stopKey, stoppedRows, stoppedState } from './stop-request.ts'
+import { isChildOf } from './tombstone.ts'
+import { type RunCall, updateSaga } from './update-saga.ts'
+import { withKeyTargets } from './used-id.ts'
+
+interface Run {
+  readonly saga: string
+  readonly id: string
+  readonly run: RunRecord
+}
+
+interface Found {
+  readonly run: RunRecord
+  readonly hadEnded?: true
+}
+
+/** Implements `run.stop`. Returns false if the saga does not exist or has ended. */
+export async function stopSaga(
+  context: BlockContext,
+  saga: string,
+  id: string,
+  reason: string,
+  { identity, ...call }: RunCall,
+): Promise<boolean> {
+  const found = await endOrAsk(context, { saga, id, reason }, { ...call, identity })
+  if (found === undefined || found.hadEnded) return false
+  try {
+    if (isStopped(found.run)) await stopDescendants(context, { saga, id, run: found.run }, call)
+  } catch (error) {
+    // The caller may have a role for this saga only. The request is stored, so a worker does the rest.
+    if (!hasCode(error, 'forbidden')) throw error
+  }
+  return true
+}
+
+/** Ends the run, or asks the live worker that has claimed it to do so, because its handlers may be running. */
+function endOrAsk(
+  context: BlockContext,
+  { saga, id, reason }: { readonly saga: string; readonly id: string; readonly reason: string },
+  call: RunCall,
+): Promise<Found | undefined> {
+  const { store, runtime } = context
+  const { signal, timeoutMs } = call
+  return updateSaga<Found>(context, saga, id, call, async ({ run, inbox, session, isClaimed }) => {
+    if (run.phase === 'done' || run.phase === 'undone') {
+      // A worker of an earlier release has completed the run, and the request must not stop a later compensation.
+      const isStale = inbox.stop !== undefined && !isStopped(run)
+      return [isStale ? { inbox: { ...inbox, stop: undefined } } : undefined, { run, hadEnded: true }]
+    }
+    if (session !== undefined && (await store.get(utf8(session), { signal, timeoutMs })).exists) {
+      const more = [putStopRequest(saga, id, { identity: identityOf(run), reason })]
+      return [inbox.stop === undefined ? { inbox: { ...inbox, stop: reason }, more } : undefined, { run }]
+    }
+    // A lost attempt may have passed its key to any call.
+    const last = withKeyTargets(run, new Set(isClaimed ? ['unknown'] : []))
+    const stopped = stoppedState(last, inbox.stop ?? reason, runtime.clock.wallMs())
+    const more = stoppedRows(saga, id, run, stopped.error!)
+    return [{ run: stopped, dueAt: stopped.dueAt, more }, { run: stopped }]
+  })
+}
+
+/** Stops the children and cancels the jobs. The run has ended before, so it cannot take that for a failure. */
+async function stopDescendants(context: BlockContext, parent: Run, call: CallOptions): Promise<void> {
+  const { store } = context
+  const steps: StepRecord[] = []
+  for await (const row of store.range(logRange(parent.saga, parent.id), call)) {
+    try {
+      if (!['', REPAIR_MARKER].includes(stepOf(row.key))) steps.push(readStep(row, 'a step'))
+    } catch {
+      // A malformed step, which `run.state()` shows, must not keep the others' children running.
+    }
+  }
+  for (const { child, jobs } of steps) {
+    if (jobs !== undefined)
+      await cancelOpenJobs(store, fanOutId(parent, jobs), jobs.added, (job) =>
+        jobHandleOf(context, jobs.queue, job).cancel('its saga was stopped', call),
+      )
+    if (child === undefined) continue
+    for await (const { run } of readRuns(store, child.saga, [child.id], call)) {
+      if (run.endedAt !== undefined || !isChildOf(parent, run)) continue
+      const reason = 'its parent saga was stopped'
+      await stopSaga(context, child.saga, child.id, reason, { ...call, identity: identityOf(run) })
+    }
+  }
+}
+
+interface Definition {
+  readonly name: string
+  readonly keepMs: number
+}
+
+/** Carries out the stored requests, and counts those that are finished and those that have to wait. */
+export async function finishStops(
+  context: BlockContext,
+  definition: Definition,
+  call: CallOptions,
+): Promise<{ readonly finished: number; readonly left: number }> {
+  const counts = { finished: 0, left: 0 }
+  for await (const row of context.store.range(prefixRange(stopKey(definition.name)), call)) {
+    try {
+      counts[(await finishStop(context, definition, row, call)) ? 'finished' : 'left']++
+    } catch (err) {
+      if (!(['overloaded', 'corrupt', 'forbidden'] as const).some((code) => hasCode(err, code))) throw err
+      counts.left++
+      const where = `saga ${definition.name}/${idOfInbox(row.key)}`
+      const message = `${where}: cannot be stopped completely yet: ${errorText(err)}`
+      logOf(context).warnOnce({ event: 'message-delayed', where, err }, message)
+    }
+  }
+  return counts
+}
+
+async function finishStop(
+  context: BlockContext,
+  { name: saga, keepMs }: Definition,
+  row: StoredRow,
+  call: CallOptions,
+): Promise<boolean> {
+  const id = idOfInbox(row.key)
+  const { identity, reason } = readStopRequest(row, `${saga}/${id}`)
+  await endOrAsk(context, { saga, id, reason }, { ...call, identity })
+  // Whatever the request says, a stopped run with this id depends on it.
+  const { run } = (await readRuns(context.store, saga, [id], call).next()).value ?? {}
+  if (run !== undefined && run.endedAt === undefined && (identity ?? identityOf(run)) === identityOf(run))
+    return false
+  if (run !== undefined && isStopped(run) && run.dueAt === NEVER) {
+    await stopDescendants(context, { saga, id, run }, call)
+    await updateSaga(context, saga, id, { ...call, identity: identityOf(run) }, ({ run, isClaimed }) => {
+      // A child is due at once, so that its parent is notified.
+      const dueAt = run.endedAt! + (run.parent === undefined ? keepMs : 0)
+      return [isStopped(run) && run.dueAt === NEVER && !isClaimed ? { run, dueAt } : undefined, undefined]
+    })
+  }
+  const { key, version } = row
+  const removal = { comparisons: [{ key, version }], operations: [{ kind: 'delete', key } as const] }
+  const { committed } = await context.store.commit(removal, call)
+  if (committed && (run === undefined || !isStopped(run))) {
+    const where = `saga ${saga}/${id}`
+    logOf(context).warn(
+      { event: 'message-dropped', where },
+      `${where}: the request to stop it had no effect, because the saga is not running`,
+    )
+  }
+  return committed
+}
