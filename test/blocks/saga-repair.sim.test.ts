@@ -102,14 +102,14 @@ test.for([
   },
 )
 
-test('a held fan-out keeps its results past every retention, and uses that of a replayed dead letter', async () => {
+test('a held fan-out keeps its results past every retention, and repeats only the failed job', async () => {
   await using dure = await open()
   const queue = dure.queue<number, number>('q', { keepMs: MINUTE })
   const calls: number[] = []
   await queue.work(({ data }) => (calls.push(data) === 2 ? bug() : data), once)
   const { run, result } = await held(dure, (steps) => steps.jobs('jobs', queue, [1, 2]), { keepMs: DAY })
   await dure.advance(30 * DAY)
-  await queue.replayDeadLetters()
+  expect(await queue.replayDeadLetters()).toBe(0)
   await run.retry()
   expect([await result(), calls]).toEqual([
     [1, 2],

@@ -45,6 +45,18 @@ export interface Callback {
   readonly outcome: ReturnType<typeof decodeOutcome>
 }
 
+/** The saga run that waits for a job. */
+export interface CallbackOwner {
+  readonly saga: string
+  readonly id: string
+}
+
+/** A callback name begins with the name of the saga and the id of the run. */
+export function ownerOf(callback: string): CallbackOwner {
+  const [saga = '', id = ''] = callback.split('\0')
+  return { saga, id }
+}
+
 export const callbackRange = (queue: string, prefix: string): KeyRange =>
   prefixRange(rowKey(queue, 'callback', prefix))
 

@@ -49,7 +49,7 @@ export async function resolveDeadLetters(
       try {
         if (await letter[action](call)) count++
       } catch (error) {
-        if (!hasCode(error, 'not-unique')) throw error
+        if (!hasCode(error, 'not-unique') && !hasCode(error, 'invalid')) throw error
         refuse(error as Error)
       }
     }

@@ -7,6 +7,7 @@ import { errorText } from '../../core/error-text.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { debounceKey } from '../debounce.ts'
+import { type CallbackOwner, ownerOf } from '../job-callback.ts'
 import { displacedId, identityOf } from '../job-id.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
 import {
@@ -32,6 +33,8 @@ const FIRST_PAGE_ROWS = 4
 export interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
   readonly priority: number
+  /** The run whose `steps.jobs` added the job. Earlier releases do not record it. */
+  readonly sagaRun?: CallbackOwner | undefined
 }
 
 type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data'>
@@ -66,6 +69,7 @@ export function deadLetterOf(
     backoffMs: job.backoffMs,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
+    sagaRun: job.callback === undefined ? undefined : ownerOf(job.callback),
   }
   const letter = putLetter(queue, metadata, job.data, failedAt)
   if (job.debounce === undefined) return [letter]

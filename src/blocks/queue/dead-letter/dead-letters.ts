@@ -17,6 +17,8 @@ export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   readonly key?: string
   /** The job's name, if it has one. */
   readonly name?: string
+  /** The run whose `steps.jobs` added the job. Only that run can repeat it, so `replay` rejects with `invalid`. */
+  readonly sagaRun?: { readonly saga: string; readonly id: string }
 }
 
 /** Selects a page of dead letters, which are sorted by id. */
@@ -54,7 +56,7 @@ function letterOf<Data>(
   context: BlockContext,
   queue: string,
   row: StoredRow,
-  { id, errors = ['', ''], begun, details, group, name, addedAt, failedAt }: DeadLetterMetadata,
+  { id, errors = ['', ''], begun, details, group, name, addedAt, failedAt, sagaRun }: DeadLetterMetadata,
   data: Data,
 ): DeadLetter<Data> {
   return {
@@ -62,6 +64,7 @@ function letterOf<Data>(
     data,
     ...(group !== undefined && { key: group }),
     ...(name !== undefined && { name }),
+    ...(sagaRun && { sagaRun }),
     attempts: begun,
     firstError: errors[0],
     error: errors[1],

@@ -24,6 +24,8 @@ import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
 
 /** Dead letters are read again in batches of this size, to bound the memory for their data. */
 const LETTERS_PER_READ = 32
+/** A replay of all dead letters logs this many of those that it leaves, and then their number. */
+const REFUSALS_LOGGED_MAX = 10
 
 type Action = 'replay' | 'discard'
 
@@ -63,7 +65,14 @@ export async function resolveDeadLetters(
     `select some with queue.deadLetters(), and call ${action}() on each`,
   )
   const call = { signal: options.signal, timeoutMs: options.timeoutMs }
-  return resolveInOrder({ context, queue, action, call }, pagesOf(context, queue, {}, call))
+  const resolution = { context, queue, action, call }
+  let refusals = 0
+  const onRefused = ({ message }: DureError): void => {
+    if (++refusals <= REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, message)
+  }
+  const count = await resolveInOrder({ ...resolution, onRefused }, pagesOf(context, queue, {}, call))
+  if (refusals > REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, `${refusals} dead letters were not replayed`)
+  return count
 }
 
 /** Resolves these dead letters, and returns how many. Those of one key are replayed in their original order. */
@@ -105,7 +114,7 @@ export async function resolveInOrder(
 
 /**
  * Replays or discards one dead letter. Returns false if its row has changed since it was read, or it is superseded.
- * Throws `not-unique` if a pending job has its unique key.
+ * Throws `not-unique` if a pending job has its unique key, and `invalid` if the job belongs to a saga run.
  */
 export async function resolveDeadLetter(
   context: BlockContext,
@@ -123,7 +132,7 @@ export async function resolveDeadLetter(
 async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): Promise<number> {
   const { context, queue, call } = resolution
   const where = `queue ${queue}`
-  const { onRefused = (error) => warnOfRefusal(resolution, error) } = resolution
+  const { onRefused = (error) => warnOfRefusal(resolution, error.message) } = resolution
   const plan = async (some: readonly StoredRow[]): Promise<Change[]> => {
     const changes = await Promise.all(some.map((row) => changeOf(resolution, row)))
     for (const [at, change] of changes.entries())
@@ -160,9 +169,9 @@ async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): 
   return count
 }
 
-function warnOfRefusal({ context, queue }: Resolution, error: DureError): void {
+function warnOfRefusal({ context, queue }: Resolution, message: string): void {
   const where = `queue ${queue}`
-  logOf(context).warn({ event: 'job-not-replayed', where }, `${where}: ${error.message}`)
+  logOf(context).warn({ event: 'job-not-replayed', where }, `${where}: ${message}`)
 }
 
 /** Two dead letters with the same unique key cannot share a commit. The commit of the second fails, and is planned again. */
@@ -195,8 +204,14 @@ async function changeOf(
 ): Promise<Change | DureError> {
   const { store, runtime } = context
   const { metadata, data } = decodeLetter(row)
-  const { errors = ['', ''], debounce, uniqueKey } = metadata
+  const { errors = ['', ''], debounce, uniqueKey, sagaRun } = metadata
   let { id } = metadata
+  // The run may have been compensated, and would never learn of the job's effect.
+  if (action === 'replay' && sagaRun !== undefined)
+    return new DureError(
+      'invalid',
+      `the dead letter ${id} was not replayed, because it belongs to the saga run ${sagaRun.saga}/${sagaRun.id}: retry that run if it is stuck, or discard the dead letter`,
+    )
   // Taken before the first read, so that concurrent calls enqueue in the order of the calls.
   const { atMs, order } = nextMoment(runtime)
   const comparisons: Comparison[] = []

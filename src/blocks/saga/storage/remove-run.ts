@@ -8,6 +8,7 @@ import type {
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { encodeJob } from '../../queue/job-rows.ts'
+import { discardDeadJobsOfRun } from './dead-jobs.ts'
 import { deleteFanOuts } from './fan-out.ts'
 import { deleteEntries } from './run-index.ts'
 import { logRange, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
@@ -49,6 +50,7 @@ export async function removeRun(
     if (marked === undefined) return false
     queueRow = marked
   }
+  if (mayHaveFanOuts) await discardDeadJobsOfRun(context, saga, id)
   if (mayHaveFanOuts && !(await deleteFanOuts(store, saga, id, [queueRow]))) return false
   while (steps.length > ROWS_PER_COMMIT) {
     await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })

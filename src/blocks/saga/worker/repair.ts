@@ -1,6 +1,7 @@
 import type { BlockContext } from '../../core/block-context.ts'
 import { findJob } from '../../queue/find-job.ts'
 import { decodeOutcome } from '../../queue/job-outcome.ts'
+import { discardDeadJobs } from '../storage/dead-jobs.ts'
 import {
   closeFanOut,
   type FanOutId,
@@ -37,6 +38,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
       // A message that this step took over from a losing branch stays consumed.
       for (const source of takenFrom)
         if (steps.has(source)) await journal.write(source, { ...steps.get(source)!, received: undefined })
+      if (jobs !== undefined) await discardDeadJobs(context, jobs)
       await journal.remove(name)
       if (jobs !== undefined) await closeFanOut(context.store, fanOutId(claimed, jobs), false)
     } else if (failed.has(order) && hasFailed(record)) {
@@ -94,7 +96,7 @@ async function reopenJobs(
   if (found !== undefined && found.state.collectedCount < count) return undefined
   const outcomes = await storedOutcomes(store, fanOut)
   const missing = Array.from({ length: count }, (_, index) => index).filter((index) => !outcomes[index])
-  // An operator may have replayed a dead letter, which reports nothing to the saga.
+  // A dead letter can be replayed if an earlier release wrote it or replays it. That reports nothing to the saga.
   const lookUp = async (index: number): Promise<'done' | 'failed' | 'open'> => {
     const id = jobIdOf(fanOut, index)
     const { live, end } = await findJob(context, queue, id)

@@ -1,0 +1,115 @@
+import { expect, test } from 'vitest'
+import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { rowKey } from '../../../src/blocks/queue/job-rows.ts'
+import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
+import { testDure } from '../../../src/entries/testing.ts'
+import { text, utf8 } from '../../../src/foundation/bytes.ts'
+
+const MINUTE = 60_000
+const DAY = 86_400_000
+
+/** Starts a run that books seats, of which all but `A` fail until `fix` is called. */
+async function trip(
+  body: (book: (seats: string[], allSettled?: boolean) => Promise<unknown>, steps: Steps) => unknown,
+  options: SagaOptions,
+) {
+  const logger = recordingLogger()
+  const dure = await testDure({ logger })
+  const booked: string[] = []
+  let isBroken = true
+  const queue = dure.queue<string, string>('seats')
+  await queue.work(
+    ({ data }) => {
+      if (isBroken && data !== 'A') throw new Error('a bug')
+      booked.push(data)
+      return data
+    },
+    { attempts: 1 },
+  )
+  const undo = () => void booked.splice(0)
+  const saga = dure.saga(
+    'trip',
+    (steps) =>
+      body((seats, allSettled) => steps.jobs('book', queue, seats, { undo, allSettled } as never), steps),
+    options,
+  )
+  await saga.work()
+  const run = await saga.start(null, { id: 't-1' })
+  await dure.advance(MINUTE)
+  const letters = async () => {
+    const all = []
+    for await (const letter of queue.deadLetters()) all.push(letter)
+    return all
+  }
+  const fix = () => void (isBroken = false)
+  return { dure, logger, queue, run, booked, letters, fix, [Symbol.asyncDispose]: () => dure.close() }
+}
+
+test('the dead letter of a compensated run is not replayed, and is removed with the run', async () => {
+  await using app = await trip((book) => book(['A', 'B']), { onError: () => 'undo', keepMs: DAY })
+  const { dure, queue, letters } = app
+  app.fix()
+  const [letter] = await letters()
+  expect(letter!.sagaRun).toEqual({ saga: 'trip', id: 't-1' })
+  expect(await queue.replayDeadLetters()).toBe(0)
+  expect(app.logger.events()).toContain('job-not-replayed')
+  const refusal = { code: 'invalid', message: expect.stringContaining('saga run trip/t-1') }
+  await expect(letter!.replay()).rejects.toMatchObject(refusal)
+  await expect(queue.get(letter!.id).retry()).rejects.toMatchObject(refusal)
+  await dure.advance(MINUTE)
+  expect([app.booked, (await letters()).length]).toEqual([[], 1])
+  await dure.advance(2 * DAY)
+  expect(await letters()).toEqual([])
+})
+
+test('a replay of all dead letters passes over those of a finished run, which can be discarded', async () => {
+  const seats = Array.from({ length: 12 }, (_, at) => `B${at}`)
+  await using app = await trip((book) => book(seats, true), {})
+  await app.queue.add('C')
+  await app.dure.advance(60 * MINUTE)
+  app.fix()
+  expect(await app.queue.replayDeadLetters()).toBe(1)
+  const logged = app.logger.entries.filter(({ event }) => event === 'job-not-replayed')
+  expect([logged.length, logged.at(-1)!.message]).toEqual([
+    11,
+    'queue seats: 12 dead letters were not replayed',
+  ])
+  expect(await app.queue.discardDeadLetters()).toBe(12)
+})
+
+test.each(['retry', 'retry from', 'restart'])('%s leaves no dead letter', async (how) => {
+  await using app = await trip((book) => book(['A', 'B']), {
+    onError: () => (how === 'restart' ? 'undo' : 'stuck'),
+  })
+  expect(await app.letters()).toHaveLength(1)
+  app.fix()
+  await (how === 'restart' ? app.run.restart() : app.run.retry(how === 'retry' ? {} : { from: 'book' }))
+  await app.dure.advance(MINUTE)
+  expect([await app.run.result(), app.booked, await app.letters()]).toEqual([['A', 'B'], ['A', 'B'], []])
+})
+
+test('a run that continues as new keeps only the dead letters of its current journal', async () => {
+  await using app = await trip(async (book, steps) => {
+    await book(['B'], true)
+    await steps.sleep('a day', DAY)
+    return steps.continueAsNew()
+  }, {})
+  await app.dure.advance(3 * DAY + 60 * MINUTE)
+  expect([(await app.run.state())!.generation, (await app.letters()).length]).toEqual([3, 1])
+})
+
+test('a dead letter of an earlier release can be replayed, and a retry of its run uses the result', async () => {
+  await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
+  const key = rowKey('seats', 'dead', (await app.letters())[0]!.id)
+  const stored = text((await app.dure.store.get(key)).value!)
+  await app.dure.store.put(key, utf8(stored.replace(/,"sagaRun":\{.*?\}/, '')))
+  app.fix()
+  expect(await app.queue.replayDeadLetters()).toBe(1)
+  await app.dure.advance(1_000)
+  await app.run.retry()
+  await app.dure.advance(MINUTE)
+  expect([await app.run.result(), app.booked]).toEqual([
+    ['A', 'B'],
+    ['A', 'B'],
+  ])
+})
