@@ -13,6 +13,7 @@ import type { Queue } from '../queue/queue.ts'
 export interface Step extends Claim {
   /**
    * An idempotency key for the service that the step calls. It is the same on every attempt and in the compensation.
+   * It contains the run's id and the step's name. If those are not ASCII, use `encodeURIComponent(key)` in an HTTP header.
    */
   readonly key: string
   /** A second key, for an outside call of the compensation that must not count as a duplicate of the step's call. */
@@ -20,6 +21,18 @@ export interface Step extends Claim {
   /** The number of this attempt, starting at 1. */
   readonly attempt: number
 }
+
+/** The argument of a compensation. */
+export interface UndoStep<Result = unknown> extends Step {
+  /**
+   * The step's stored result, decoded by its `schema`. Undefined unless the step has completed: it may have failed, or
+   * have been interrupted before or after its effect.
+   */
+  readonly result?: Result | undefined
+}
+
+/** A compensation. It is declared as a method, so that `StepOptions<Receipt>` can be assigned to `StepOptions`. */
+export type Undo<Result = unknown> = { undo(step: UndoStep<Result>): unknown }['undo']
 
 /** What `onError` of a step may return. */
 export type AfterStepError = 'fail' | 'retry' | RetryLater | undefined
@@ -30,7 +43,7 @@ export interface StepOptions<Result = unknown> {
    * the step had an effect, so it must tolerate having nothing to reverse. It is retried until it succeeds; after a day
    * of failures the saga is `stuck`.
    */
-  readonly undo?: (step: Step) => unknown
+  readonly undo?: Undo<NotInferred<Result>>
   /** Maximum attempts before the step fails (default 5). */
   readonly attempts?: number
   /**
@@ -69,7 +82,7 @@ export interface ReceiveOptions<Message> {
   readonly sentAs?: string
 }
 
-export interface JobsOptions
+export interface JobsOptions<Results = unknown>
   extends Pick<
     JobOptions,
     'name' | 'attempts' | 'backoffMs' | 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'
@@ -77,7 +90,7 @@ export interface JobsOptions
   /** Waits for all jobs even if some fail, and returns their outcomes as `Promise.allSettled` does. */
   readonly allSettled?: boolean
   /** The step's compensation. Unfinished jobs are cancelled before it runs. */
-  readonly undo?: (step: Step) => unknown
+  readonly undo?: Undo<NotInferred<Results>>
 }
 
 /** The branch of a race that settled first, and its result. */
@@ -155,14 +168,14 @@ export interface Steps {
     name: string,
     queue: Queue<Data, Result, SchemaInput>,
     inputs: readonly NotInferred<Data | SchemaInput>[],
-    options?: JobsOptions & { readonly allSettled?: false },
+    options?: JobsOptions<Result[]> & { readonly allSettled?: false },
   ): Promise<Result[]>
   /** Waits for all jobs, and returns the outcome of each. */
   jobs<Data, Result, SchemaInput = never>(
     name: string,
     queue: Queue<Data, Result, SchemaInput>,
     inputs: readonly NotInferred<Data | SchemaInput>[],
-    options: JobsOptions & { readonly allSettled: true },
+    options: JobsOptions<PromiseSettledResult<Result>[]> & { readonly allSettled: true },
   ): Promise<PromiseSettledResult<Result>[]>
   /**
    * Restarts the saga under the same id, with a new input and an empty journal, so that it can loop forever. Messages
@@ -183,6 +196,9 @@ export interface Steps {
    * ```ts
    * if (await steps.patched('stock check')) await steps.step('check stock', checkStock)
    * ```
+   *
+   * In a loop, only the iterations that a run had reached before the change are false. Remove the call once no run needs
+   * the old code; `saga.checkReplay()` tells you when.
    */
   patched(name: string): Promise<boolean>
 }

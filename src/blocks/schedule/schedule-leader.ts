@@ -8,7 +8,7 @@ import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
-import { type Claim, claimOf, comparisonsOf } from '../core/claim/claim.ts'
+import { type Claim, claimOf, comparisonsOf, uncommittedError } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
 import { HandlerRun } from '../core/handler-run.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
@@ -233,12 +233,14 @@ export class ScheduleLeader {
       recordRun(outcome),
     ]
     let isConfirmed = false
+    let hasJoinedSql = false
     const handler = new HandlerRun(this.#context, `schedule ${this.#name}`, lead.signal)
     const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], handler.signal, {
       get operations() {
         return finishOperations({})
       },
       confirmed: () => (isConfirmed = true),
+      joinedSql: () => (hasJoinedSql = true),
     })
     const id = occurrenceId(this.#name, next.dueAt)
     let outcome: RunOutcome
@@ -255,6 +257,10 @@ export class ScheduleLeader {
       handler.startTimeout(this.#options.timeoutMs)
       // A run has no caller, so each one starts a new trace.
       const result = await inSpanOf(this.#context, undefined, descriptor, () => handler.run(call))
+      if (hasJoinedSql && !isConfirmed) {
+        const { version } = await this.#options.task.retry(lead.signal, () => store.get(startedRow.key))
+        if (version === startedRow.version) throw uncommittedError()
+      }
       outcome = result === undefined ? {} : { result: formatResult(result) }
     } catch (error) {
       // A run that was interrupted by the loss of the leadership is restarted by the next leader.

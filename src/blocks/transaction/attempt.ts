@@ -296,6 +296,10 @@ export class Attempt implements Tx, Staging {
     for (const { confirmed } of this.#confirmed) confirmed?.()
   }
 
+  joinedSql(): void {
+    for (const { joinedSql } of this.#confirmed) joinedSql?.()
+  }
+
   /** The events and jobs that this attempt confirms. */
   get confirmedClaims(): Iterable<Claim> {
     return this.#confirmations?.keys() ?? []

@@ -145,8 +145,9 @@ export class TransactionCall<Result> {
       committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
     })
     const { committed } = await commitHolding([...holding, ...attempt.confirmedClaims], send, false)
-    if (committed) return outcome
-    throw claimLostError()
+    if (!committed) throw claimLostError()
+    attempt.joinedSql()
+    return outcome
   }
 
   async #commit(
@@ -195,6 +196,7 @@ export class TransactionCall<Result> {
     }
     if (response.committed) {
       if (isFinal) attempt.committed()
+      else attempt.joinedSql()
       return outcome
     }
     // Another call with this idempotency key has committed. The next attempt reads its result.

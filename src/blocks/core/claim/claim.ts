@@ -30,6 +30,11 @@ export interface Confirmation {
   readonly conditions?: readonly Comparison[]
   /** Called when the operations have been committed. */
   readonly confirmed?: () => void
+  /**
+   * Called when the operations have joined an SQL transaction. The application commits that one, and may not notice a
+   * rollback, so only the store can tell whether the confirmation happened.
+   */
+  readonly joinedSql?: () => void
   /** Returns a confirmation that also stores this result, which is serialized at the call. For jobs and steps. */
   readonly withResult?: (result: unknown) => Confirmation
   /**
@@ -106,6 +111,13 @@ export function confirmationOf(
     'tx.confirm was given a lock or a leadership: pass the job, step or event that the handler received',
   )
 }
+
+/** The error of an attempt whose handler has returned although its confirmation in an SQL transaction has not committed. */
+export const uncommittedError = (): DureError =>
+  new DureError(
+    'invalid',
+    'the handler returned, but the SQL transaction with its tx.confirm has not committed: await COMMIT before returning. After any failed statement, even a caught one, COMMIT rolls back. To finish after a deliberate rollback, confirm again in a new transaction',
+  )
 
 export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonly Claim[] =>
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]

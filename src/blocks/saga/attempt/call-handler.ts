@@ -29,7 +29,17 @@ interface Call {
   readonly trace: string | undefined
 }
 
-type Called<Result> = { readonly result: Result } | { readonly error: unknown; readonly step: Step }
+type Called<Result> = { readonly step: Step } & ({ readonly result: Result } | { readonly error: unknown })
+
+/** Fails an attempt whose handler has returned although the SQL transaction with its confirmation has not committed. */
+export function unlessRolledBack<Result>(
+  called: Called<Result>,
+  confirmation: StepConfirmation,
+  isConfirmed: boolean,
+): Called<Result> {
+  const error = isConfirmed || 'error' in called ? undefined : confirmation.missedCommit
+  return error === undefined ? called : { error, step: called.step }
+}
 
 /**
  * Replaces each word of a step name that contains a digit with `*`. Steps in a loop usually have an id in their names,
@@ -49,19 +59,39 @@ export const describeCall = (
   attempt: number,
 ): HandlerCall => ({ kind, name: claimed.saga, id: claimed.id, key: run.group, attempt, step })
 
-/** Wraps an `undo` of the application in `around`. Dure's own compensations, which throw while they wait, stay outside. */
+/**
+ * Gives an `undo` of the application its step's result, and wraps it in `around`. Dure's own compensations, which throw
+ * while they wait, stay outside. `read` converts the stored result.
+ */
 export function wrapUndo(
   { context, journal }: { readonly context: BlockContext; readonly journal: Journal },
   name: string,
   undo: StepOptions['undo'],
+  read: (stored: unknown) => unknown,
 ): StepOptions['undo'] {
   if (typeof undo !== 'function') return undefined
-  return (step) =>
-    callAround(context, describeCall('undo', journal, name, step.attempt), {
+  return async (step) => {
+    const end = journal.steps.get(name)?.end
+    try {
+      Object.assign(step, {
+        result: end === undefined || 'failed' in end ? undefined : await read(end.result),
+      })
+    } catch (cause) {
+      // Only a compensation that needs the result fails.
+      const get = (): never => {
+        throw unreadableResult(name, cause)
+      }
+      Object.defineProperty(step, 'result', { get })
+    }
+    return callAround(context, describeCall('undo', journal, name, step.attempt), {
       run: () => undo(step),
       claims: [step],
     })
+  }
 }
+
+export const unreadableResult = (step: string, cause: unknown): DureError =>
+  new DureError('corrupt', `the result of the step ${step} cannot be read: ${errorText(cause)}`, { cause })
 
 /**
  * Runs one attempt of a step's handler or compensation. After a timeout, it waits up to `graceMs` for the handler to
@@ -124,8 +154,9 @@ async function callWithTimeout<Result>(
       giveUp = reject
     })
     running = keyScopes.run(keys, async () => run(step))
-    return { result: await Promise.race([running, timedOut]) }
+    return { result: await Promise.race([running, timedOut]), step }
   } catch (error) {
+    keys.warnIfRefusedAsHeader(error)
     if (controller.signal.aborted) await awaitStopped(context, claimed, running)
     return { error, step }
   } finally {

@@ -13,6 +13,7 @@ import {
   logRetry,
   stepSpan,
   TIMEOUT_MS,
+  unlessRolledBack,
 } from './call-handler.ts'
 import { StepConfirmation } from './step-confirmation.ts'
 import type { StepKeys } from './step-keys.ts'
@@ -106,13 +107,14 @@ export async function attemptStep(
       run: (expose) => handle(step, expose),
       claims: [step],
     })
-  const called = await callHandler(
+  const handled = await callHandler(
     context,
     journal.claimed,
     (step) => enter(step, () => (isInternal ? handle(step) : wrapped(step))),
     call,
   )
   const confirmed = confirmation.isRequested ? (await journal.fence(name, record)).end : undefined
+  const called = unlessRolledBack(handled, confirmation, confirmed !== undefined)
   if ('result' in called) {
     const returned = called.result
     const isLate = confirmed && !('result' in confirmed) && (returned === undefined || 'result' in returned)

@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import type { Confirmation } from '../../core/claim/claim.ts'
+import { type Confirmation, uncommittedError } from '../../core/claim/claim.ts'
 import type { Journal } from '../storage/journal.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
 
@@ -9,6 +9,7 @@ export class StepConfirmation {
   readonly #name: string
   readonly #recordOf: (result: unknown) => StepRecord
   #isOver = false
+  #hasJoinedSql = false
   /** Whether the handler has called `tx.confirm`. Only the store knows whether that transaction has committed. */
   isRequested = false
 
@@ -26,7 +27,13 @@ export class StepConfirmation {
       )
     this.isRequested = true
     const { row, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
-    return { conditions: [row], operations: [put], withResult: this.create }
+    const joinedSql = (): boolean => (this.#hasJoinedSql = true)
+    return { conditions: [row], operations: [put], withResult: this.create, joinedSql }
+  }
+
+  /** The error of a handler that has returned without a stored confirmation, if it may believe in one. */
+  get missedCommit(): DureError | undefined {
+    return this.#hasJoinedSql ? uncommittedError() : undefined
   }
 
   /** Rejects further calls. `Journal.fence` deals with the transactions that are in flight. */

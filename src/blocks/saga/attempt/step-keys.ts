@@ -1,6 +1,8 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import { type KeyScope, keyScopes } from '../../core/key-scope.ts'
+import { withCauses } from '../../core/listed-class.ts'
 import { logOf } from '../../core/monitor.ts'
 import { dateOf } from '../../schedule/due-times.ts'
 import type { Journal } from '../storage/journal.ts'
@@ -84,6 +86,21 @@ export class StepKeys implements KeyScope {
     return this.#uses.get(target + id) ?? this.#inRun(id)
   }
 
+  /**
+   * Explains an error that may come from a key in an HTTP header. Such keys are not encoded, because a worker of an
+   * earlier release may repeat any attempt, and must send the same key.
+   */
+  warnIfRefusedAsHeader(error: unknown): void {
+    if (/^[ -~]*$/.test(this.key) || !withCauses(error).some(isHeaderError)) return
+    const { saga, id } = this.#journal.claimed
+    const where = `saga ${saga}/${id}`
+    logOf(this.#context).warnOnce(
+      { event: 'key-not-ascii', where, step: this.#name },
+      `${where}: the key of the step ${this.#name} contains the run's id and the step's name, and HTTP headers take only ASCII: send encodeURIComponent(step.key), and likewise step.undoKey`,
+      `key-not-ascii saga ${saga}`,
+    )
+  }
+
   #recordFirstUse(): void {
     this.#usedAtMs = this.#context.runtime.clock.wallMs()
     if (this.#earlierAtMs === undefined || this.#usedAtMs < this.#earlierAtMs + DAY_MS) return
@@ -114,6 +131,9 @@ export function describeKeyExpiry({ steps }: Journal, failed: readonly number[])
   const expiry = dateOf(Math.min(...open.map(([, { keyUsedAt }]) => keyUsedAt!)) + DAY_MS).toISOString()
   return ` (after ${expiry}, a retry may repeat the effect of ${open[0]![0]}, because its idempotency key expires: then skip that step, or retry from it to run its undo first)`
 }
+
+/** Matches the messages of `Headers`, `node:http` and `service.fetch`. */
+const isHeaderError = (error: object): boolean => /ByteString|header|ASCII/i.test(errorText(error))
 
 const withSuffix = (key: string, suffix: string): string =>
   key.endsWith(suffix) ? key : fitKey(key, limits.idempotencyKeyCharactersMax - suffix.length) + suffix

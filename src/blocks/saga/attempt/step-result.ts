@@ -3,13 +3,12 @@ import { errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import { checkDataSize } from '../storage/journal.ts'
 import type { Failure, StepEnd } from '../storage/saga-rows.ts'
-import { withoutIds } from './call-handler.ts'
+import { unreadableResult, withoutIds } from './call-handler.ts'
 
 /** Returns a decoded copy of a stored value, so that the caller can mutate it without changing the journal. */
 export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): Value | Promise<Value> {
@@ -54,8 +53,7 @@ export async function resultOf<Result>(
   try {
     return await decode(end.result, schema)
   } catch (cause) {
-    const message = `the result of the step ${name} cannot be read: ${errorText(cause)}`
-    return onUnreadable(new DureError('corrupt', message, { cause }))
+    return onUnreadable(unreadableResult(name, cause))
   }
 }
 

@@ -4,6 +4,7 @@ import { awaitTurn } from '../../queue/claim/suspects.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
 import { StepKeys } from '../attempt/step-keys.ts'
+import { decode } from '../attempt/step-result.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
@@ -23,7 +24,7 @@ export function runStep<Result>(
   return scheduler.track(name, async (call) => {
     if (scheduler.journal.steps.get(name)?.end === undefined)
       checkStep(scheduler.context, name, run, provided)
-    const undo = wrapUndo(scheduler, name, options.undo)
+    const undo = wrapUndo(scheduler, name, options.undo, (stored) => decode(stored, options.schema))
     const existing = scheduler.register(call, compensationOf({ ...options, undo }))
     if (undo !== undefined && existing?.end !== undefined && existing.undo === undefined) {
       const problem = `the step ${name} had ended in a run before it got an undo, so a compensation of that run skips it`

@@ -11,7 +11,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
-import { claimOf } from '../../core/claim/claim.ts'
+import { claimOf, uncommittedError } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs, FailureAction } from '../../core/failure-policy.ts'
@@ -71,6 +71,7 @@ interface Attempt {
   readonly owner: Comparison
   /** The number of commits that this attempt's handler has started, and whose outcome is still unknown. */
   openCommits: number
+  hasJoinedSql?: boolean
 }
 
 /** Delivers one event to the group's handler, one attempt per call, until the event is done or dead-lettered. */
@@ -202,14 +203,16 @@ export class Delivery<Data> {
       // A handler that has timed out keeps its key and counts toward `concurrency` while it may still have effects.
       if (run.isRunning) await run.stopped(this.#options.graceMs)
     }
-    this.#options.succeeded()
     // The handler may have confirmed the event in its own SQL transaction, whose outcome Dure does not see, so look for
     // the confirmation in the store. Leaving the outcome unknown would force this member to fence off all commits in
     // the slot (virtual partition), including that of the next event.
-    if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isMarkedDone())) {
-      this.#openCommits = 0
+    const isInDoubt = !this.#isConfirmed && (attempt.hasJoinedSql || this.#openCommits === 1)
+    if (isInDoubt && (await this.#isMarkedDone())) {
+      if (this.#openCommits === 1) this.#openCommits = 0
       this.#isConfirmed = true
     }
+    if (attempt.hasJoinedSql && !this.#isConfirmed) return this.#failed(uncommittedError(), event, attempt)
+    this.#options.succeeded()
     return this.#isConfirmed ? this.#done(true) : this.#finish()
   }
 
@@ -286,6 +289,7 @@ export class Delivery<Data> {
     const claim = claimOf(this.#context.store, [attempt.owner, this.#notDone], signal, {
       operations: [this.#markDone],
       confirmed: () => (this.#isConfirmed = true),
+      joinedSql: () => (attempt.hasJoinedSql = true),
       beforeCommit: () => this.#beforeCommit(attempt),
     })
     return Object.assign(claim, {
