@@ -149,8 +149,10 @@ export type {
   Step,
   StepOptions,
   Steps,
+  UndoStep,
   Winner,
 } from '../blocks/saga/steps.ts'
+export type { UnreceivedMessage } from '../blocks/saga/unreceived.ts'
 export type { AfterSagaError, OnSagaError } from '../blocks/saga/worker/saga-definition.ts'
 export type { CatchUp, When } from '../blocks/schedule/due-times.ts'
 export type {

@@ -52,6 +52,8 @@ interface NewSaga {
   readonly input: unknown
   readonly key?: string | undefined
   readonly parent?: Parent
+  /** The key of a child that gets none from its saga's `key` function. */
+  readonly inheritedKey?: (() => string | undefined) | undefined
   readonly undoOn?: readonly string[] | undefined
 }
 
@@ -69,15 +71,19 @@ export interface SagaStart extends Creation {
 
 export async function newSaga(
   { context, name, version, schema, keys }: SagaType,
-  { id: givenId, input, key: explicitKey, parent, undoOn }: NewSaga,
+  { id: givenId, input, key: explicitKey, parent, inheritedKey, undoOn }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(givenId)
   const moment = nextMoment(context.runtime)
-  const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), keys, {
-    data: input,
-    key: explicitKey,
-    read: schema && ((bytes) => readBySchema(schema, JSON.parse(text(bytes)).input)),
-  })
+  const { data: encoded, group = inheritedKey?.() } = await withKey(
+    encodeInput({ name, schema }, input),
+    keys,
+    {
+      data: input,
+      key: explicitKey,
+      read: schema && ((bytes) => readBySchema(schema, JSON.parse(text(bytes)).input)),
+    },
+  )
   const repeated = keyScopes.getStore()?.isUndo
     ? await repeatedId(context, name, givenId, encoded)
     : undefined

@@ -54,8 +54,9 @@ async function startChild(
   const { name: step } = call
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   const parent = parentOf(journal, step)
+  const inheritedKey = () => keyForChild(scheduler, call)
   const creating = Promise.allSettled([
-    newSaga(kind, { id: childId(parent), input, parent, undoOn: scheduler.undoOn?.names }),
+    newSaga(kind, { id: childId(parent), input, parent, inheritedKey, undoOn: scheduler.undoOn?.names }),
   ])
   if (scheduler.isReplayOnly) return never()
   if (scheduler.isDryRun) return scheduler.begin(call, existing, fields)
@@ -82,6 +83,21 @@ async function startChild(
     const isTaken = await request(() => startSaga(kind.context, start, { holding: journal.claimed.claim }))
     if (!isTaken) return record
   }
+}
+
+/**
+ * A parent frees its slot in a `perKey` limit when it is suspended. Inside a handler it cannot be, and a descendant
+ * with the same saga and key would wait for that slot forever.
+ */
+function keyForChild({ journal, calls }: StepScheduler, { name, frame }: PendingCall): string | undefined {
+  const keepsSlot = journal.claimed.isLimited && frame.handler !== undefined
+  if (!keepsSlot) return journal.run.group
+  calls.warnOnce(
+    'key-not-inherited',
+    name,
+    `the child of the step ${name} does not inherit the run's key, because the run keeps its perKey slot inside another step: call the child outside of it, or give the child's saga a key function`,
+  )
+  return undefined
 }
 
 function readChildEnd(scheduler: StepScheduler, saga: string, id: string): Promise<StepEnd> {

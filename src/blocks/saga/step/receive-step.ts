@@ -27,6 +27,7 @@ export function receiveStep<Message>(
     const record = await scheduler.begin(call, isStale ? withoutWait(existing!) : existing, {
       untilMs,
       ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
+      ...(call.frame.branch && !existing && { racesFor: sentAs }),
     })
     const end = await awaitMessage(
       scheduler,

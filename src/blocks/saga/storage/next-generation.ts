@@ -3,7 +3,7 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { type Message, putInbox } from './inbox.ts'
 import type { Journal } from './journal.ts'
-import { type RunRecord, rowKey } from './saga-rows.ts'
+import { type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
 
 /**
  * The maximum number of old steps to delete in the commit that restarts a saga (`continueAsNew`). The limit leaves room
@@ -55,7 +55,11 @@ export async function startNextGeneration(
  * Returns the messages that a branch of `steps.race` received without winning, and that no other step has consumed.
  * They are no longer in the inbox, so they would be lost with the journal.
  */
-function returnedMessages({ steps }: Journal): readonly Message[] {
+export function returnedMessages({
+  steps,
+}: {
+  readonly steps: ReadonlyMap<string, StepRecord>
+}): readonly Message[] {
   const taken = new Set([...steps.values()].flatMap(({ takenFrom = [] }) => takenFrom))
   const hasWon = ([race, key]: readonly [string, string]): boolean => {
     const decision = steps.get(race)?.end
