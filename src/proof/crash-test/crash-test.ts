@@ -12,6 +12,7 @@ import {
   FAULTS,
   faultByNumber,
   faultNumbers,
+  firstStepNumber,
   type PlannedFault,
 } from './faults.ts'
 import { type AppProcess, type RunRecord, runScenario, type Scenario } from './scenario-run.ts'
@@ -51,6 +52,15 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   /** The kinds of faults to inject (default: all). */
   readonly faults?: readonly CrashFault[]
   /**
+   * Adds a run for each step of a saga, in which every attempt of that step throws the error that this returns, and the
+   * handler is not called. Return an error of `undoOn` to test the compensations, or undefined to leave a step out.
+   *
+   * ```ts
+   * failSteps: () => new Declined()
+   * ```
+   */
+  readonly failSteps?: (step: { readonly saga: string; readonly step: string }) => unknown
+  /**
    * The number of additional runs that inject two faults instead of one (default 20). `seed` determines which pairs are
    * chosen.
    */
@@ -87,6 +97,7 @@ const optionNames: Names<CrashTest<unknown, unknown>> = {
   run: true,
   check: true,
   faults: true,
+  failSteps: true,
   pairs: true,
   settleMs: true,
   timeoutMs: true,
@@ -142,6 +153,15 @@ async function runAll<World, Result>(
       'start the workers in app, and give them work in run',
     )
   const writesMax = WRITES_MAX + RECOVERY_FACTOR * baseline.shapes.length
+  const stepFaults = new Map<number, PlannedFault>()
+  for (const [at, boundary] of baseline.steps.entries())
+    if (test.failSteps?.({ saga: boundary.saga, step: boundary.step }) !== undefined)
+      stepFaults.set(firstStepNumber(baseline.boundaries) + at, { kind: 'fail-step', boundary })
+  if (test.failSteps !== undefined && stepFaults.size === 0)
+    refuseArgument(
+      baseline.steps.length === 0 ? 'the scenario ran no step of a saga' : 'failSteps returned no error',
+      'remove failSteps, or return an error from it for a step that runs',
+    )
   let runs = 1
   /**
    * Reruns the scenario with the faults of an earlier run, plus one more fault at a later write. `number` selects that
@@ -150,6 +170,7 @@ async function runAll<World, Result>(
   const extend = async (earlier: Run, number: number): Promise<Run> => {
     const fault =
       faultByNumber(earlier.record.boundaries, number) ??
+      (earlier === first ? stepFaults.get(number) : undefined) ??
       refuseArgument(
         `only is ${JSON.stringify(only)}, but the scenario has no such run`,
         'remove it, because the scenario has changed',
@@ -175,7 +196,7 @@ async function runAll<World, Result>(
     return { boundaries: baseline.boundaries.length, runs }
   }
   const singles: Run[] = []
-  for (const number of faultNumbers(baseline.boundaries, kinds))
+  for (const number of [...stepFaults.keys(), ...faultNumbers(baseline.boundaries, kinds)])
     singles.push(verified(await extend(first, number)))
   const secondKinds = kinds.filter((kind) => kind !== 'deploy')
   const candidates = singles.flatMap((run) =>
@@ -236,6 +257,11 @@ function scenarioOf<World, Result>(test: AnyCrashTest<World, Result>): Scenario<
   const { settleMs = DEFAULTS.settleMs, timeoutMs = DEFAULTS.timeoutMs } = test
   for (const [name, value] of Object.entries({ setup, run, check }))
     if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'pass a function')
+  if (test.failSteps !== undefined && typeof test.failSteps !== 'function')
+    refuseArgument(
+      `failSteps is ${described(test.failSteps)}`,
+      'pass a function, such as () => new Declined()',
+    )
   if (!Array.isArray(faults) || faults.length === 0 || faults.some((kind) => !FAULTS.includes(kind)))
     refuseArgument(`faults is ${JSON.stringify(faults)}`, `list some of ${FAULTS.join(', ')}`)
   if (!(Number.isInteger(pairs) && pairs >= 0))

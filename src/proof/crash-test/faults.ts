@@ -45,10 +45,25 @@ interface WaitBoundary {
   readonly text: string
 }
 
-export interface PlannedFault {
-  readonly kind: CrashFault
-  readonly boundary: Boundary
+/** A step of a saga, in all runs of that saga. */
+export interface SagaStep {
+  readonly saga: string
+  readonly step: string
 }
+
+/** The first attempt of a step. */
+export interface StepBoundary extends SagaStep {
+  /** The index of the last write before the attempt. */
+  readonly index: number
+}
+
+export type PlannedFault =
+  | { readonly kind: CrashFault; readonly boundary: Boundary }
+  | { readonly kind: 'fail-step'; readonly boundary: StepBoundary }
+
+/** The failures of steps are numbered after all other faults. */
+export const firstStepNumber = (boundaries: readonly Boundary[]): number =>
+  boundaries.length * FAULTS.length + 1
 
 /**
  * Returns the fault with this number. Every pair of a boundary and a fault kind has a number, starting at 1, even if the
@@ -66,6 +81,7 @@ export function faultNumbers(boundaries: readonly Boundary[], kinds: readonly Cr
 }
 
 export function describeFault({ kind, boundary }: PlannedFault): string {
+  if (kind === 'fail-step') return `permanent failure of the step "${boundary.step}" of ${boundary.saga}`
   if ('wait' in boundary)
     return `${kind === 'pause' ? 'pause past the lease' : 'crash'} while ${boundary.text}`
   const { write, after } = boundary

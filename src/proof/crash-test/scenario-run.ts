@@ -1,3 +1,4 @@
+import { type Around, checkAround } from '../../blocks/core/around.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import type { Logger } from '../../foundation/logger.ts'
@@ -11,7 +12,13 @@ import { TestProcess } from '../test-dure/test-process.ts'
 import { TestWorld, type VirtualTimeOptions } from '../test-dure/test-world.ts'
 import { withClock } from '../test-dure/virtual-date.ts'
 import { describeHandler, describeSql, describeWrite } from './describe-write.ts'
-import { type Boundary, describeFault, type PlannedFault } from './faults.ts'
+import {
+  type Boundary,
+  describeFault,
+  type PlannedFault,
+  type SagaStep,
+  type StepBoundary,
+} from './faults.ts'
 import { Timeline } from './timeline.ts'
 
 const RESTART_MS = 1_000
@@ -40,6 +47,7 @@ export interface Scenario<World, Result> extends VirtualTimeOptions {
   readonly deploys: Readonly<Record<string, AppProcess<World>>>
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
   readonly check: (dure: TestDure, world: World, result: Result) => unknown
+  readonly failSteps?: ((step: SagaStep) => unknown) | undefined
   readonly settleMs: number
   readonly timeoutMs: number
 }
@@ -54,6 +62,8 @@ export interface RunFailure {
 export interface RunRecord {
   /** The writes, and then the waits, that came after this run's last fault. A later run can inject an additional fault at any of them. */
   readonly boundaries: readonly Boundary[]
+  /** The steps that have run, if the scenario has `failSteps`. */
+  readonly steps: readonly StepBoundary[]
   /** A description of every write of the run, with ids left out so that runs can be compared. */
   readonly shapes: readonly string[]
   readonly timeline: Timeline
@@ -82,8 +92,14 @@ export async function runScenario<World, Result>(
   plan: RunPlan,
 ): Promise<RunRecord> {
   scenario.database?.clean()
-  const world = new TestWorld(scenario, scenario.database)
-  const run = new ScenarioRun(world, scenario, plan)
+  const { around = (_call, next) => next(), failSteps } = scenario
+  const failing: Around = (call, next) => {
+    if (call.kind === 'step') run.interceptStep({ saga: call.name, step: call.step! })
+    return around(call, next)
+  }
+  checkAround(around)
+  const world = new TestWorld(failSteps ? { ...scenario, around: failing } : scenario, scenario.database)
+  const run: ScenarioRun<World, Result> = new ScenarioRun(world, scenario, plan)
   try {
     return await withClock(world.clock, () => run.execute())
   } finally {
@@ -104,6 +120,7 @@ class ScenarioRun<World, Result> {
   #outside!: World
   readonly #boundaries: Boundary[] = []
   readonly #waitBoundaries: Boundary[] = []
+  readonly #steps = new Map<string, StepBoundary>()
   #waits = 0
   #injected = 0
   #exits = 0
@@ -156,10 +173,26 @@ class ScenarioRun<World, Result> {
     this.#checkSql()
     return {
       boundaries: [...this.#boundaries, ...this.#waitBoundaries],
+      steps: [...this.#steps.values()],
       shapes: this.#shapes,
       timeline: this.#timeline,
       failure: this.#failure,
     }
+  }
+
+  /** Runs before each attempt of a step, and throws if that step is to fail. */
+  interceptStep({ saga, step }: SagaStep): void {
+    const name = `${saga}\0${step}`
+    const isFirst = !this.#steps.has(name)
+    if (isFirst && this.#isChecking) return
+    if (isFirst) this.#steps.set(name, { saga, step, index: this.#shapes.length - 1 })
+    const [fault] = this.#plan.faults
+    if (fault?.kind !== 'fail-step' || fault.boundary.saga !== saga || fault.boundary.step !== step) return
+    if (isFirst) {
+      this.#injected++
+      this.#timeline.add('test', describeFault(fault), true)
+    }
+    throw this.#scenario.failSteps!({ saga, step })
   }
 
   killAll(): void {
