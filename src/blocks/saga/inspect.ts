@@ -20,6 +20,7 @@ import { readPage } from '../core/rows/read-pages.ts'
 import { countUnfinished } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
+import { type StepState, stepStateOf } from './step-state.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { type FoundRun, newestRuns, runsById, usesIndex } from './storage/find-runs.ts'
 import { entryKey, isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
@@ -33,7 +34,6 @@ import {
   type Phase,
   parseQueueName,
   REPAIR_MARKER,
-  type RunRecord,
   readEnd,
   readRun,
   readStep,
@@ -102,35 +102,7 @@ export interface SagaStateOptions extends CallOptions {
   readonly results?: boolean | undefined
 }
 
-export interface StepState {
-  readonly name: string
-  readonly state: 'done' | 'failed' | 'running' | 'stopped' | 'undone' | 'waiting'
-  readonly beganAtMs: number
-  readonly endedAtMs?: number
-  readonly failures: number
-  /** The number of failed attempts of the step's compensation. Absent once the compensation has succeeded. */
-  readonly compensationFailures?: number
-  readonly error?: string
-  /** The stack and the causes of `error`. */
-  readonly errorDetails?: ErrorDetails
-  /** When the step is retried, or its wait ends. */
-  readonly dueAtMs?: number
-  /**
-   * The jobs that a `steps.jobs` step added. `ended` counts the finished ones, and is set only while the step waits.
-   * `results` adds `idPrefix`, which an input's index completes to a job id, and the `failedIds` of up to 20 dead letters.
-   */
-  readonly jobs?: {
-    readonly queue: string
-    readonly count: number
-    readonly ended?: number
-    readonly idPrefix?: string
-    readonly failedIds?: readonly string[]
-  }
-  /** The saga that a `steps.call` step started. */
-  readonly child?: { readonly saga: string; readonly id: string }
-  /** With `results`: what the step returned. Absent for jobs whose results exceed 1 MB in total. */
-  readonly result?: unknown
-}
+export { isPatch, type StepState } from './step-state.ts'
 
 export const SAGA_STATES: readonly SagaSummary['state'][] = [
   'running',
@@ -457,45 +429,4 @@ export function summaryOf(
     ...(isCancelled(record) && !isStopped(record) && { isCancelled: true }),
     ...(parent && { parent: { saga: parent.saga, id: parent.id, step: parent.step } }),
   }
-}
-
-function stepStateOf(name: string, record: StepRecord, nowMs: number, run: RunRecord): StepState {
-  const hasSagaEnded = run.endedAt !== undefined
-  const { beganAt, endedAt, failures = 0, untilMs, end } = record
-  const failed = end !== undefined && 'failed' in end ? end.failed : undefined
-  const error = record.error ?? (failed?.details && failed.message)
-  const details =
-    record.undoFailures === undefined ? (failed?.details ?? record.errorDetails) : record.errorDetails
-  const isPending = untilMs !== undefined && untilMs > nowMs && end === undefined
-  const isWaiting = isPending && !hasSagaEnded
-  // The saga ended while this step was still waiting.
-  const isAbandoned = isPending && hasSagaEnded && record.undo === undefined
-  const state = isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting)
-  return {
-    name,
-    state: isStopped(run) ? stateAtStop(record, run.endedAt!) : state,
-    beganAtMs: beganAt,
-    ...(endedAt !== undefined && { endedAtMs: endedAt }),
-    failures,
-    ...(record.undoFailures !== undefined &&
-      record.undo !== 'done' &&
-      !isStopped(run) && { compensationFailures: record.undoFailures.count }),
-    ...(error !== undefined && { error }),
-    ...(details !== undefined && { errorDetails: details }),
-    ...(isWaiting && untilMs !== NEVER && { dueAtMs: untilMs }),
-    ...(record.child && { child: record.child }),
-  }
-}
-
-function stateAtStop(record: StepRecord, stoppedAtMs: number): StepState['state'] {
-  const state = stateOf(record, (record.untilMs ?? 0) > stoppedAtMs)
-  return state === 'running' || state === 'waiting' ? 'stopped' : state
-}
-
-function stateOf({ end, undo, untilMs, failures }: StepRecord, isWaiting: boolean): StepState['state'] {
-  if (undo === 'done') return 'undone'
-  if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
-  if (isWaiting) return 'waiting'
-  // A sleep does not always record its end, so one that is no longer waiting counts as done.
-  return untilMs !== undefined && failures === undefined ? 'done' : 'running'
 }

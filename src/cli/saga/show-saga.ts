@@ -1,5 +1,4 @@
-import { readSaga, type StepState } from '../../blocks/saga/inspect.ts'
-import { PATCH_PREFIX } from '../../blocks/saga/storage/saga-rows.ts'
+import { isPatch, readSaga, type StepState } from '../../blocks/saga/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -76,7 +75,7 @@ export async function showSaga(
 const preview = (value: unknown): string => shortened(JSON.stringify(value))
 
 function rowOf(step: StepState): Cell[] {
-  if (step.name.startsWith(PATCH_PREFIX))
+  if (isPatch(step))
     return [printable(step.name), '· patch', '', 'uses the new code from here on'].map((text) => ({
       text,
       tone: 'quiet',

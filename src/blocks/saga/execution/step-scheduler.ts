@@ -483,9 +483,8 @@ export class StepScheduler {
 
   checkCancellation(): void {
     const { inbox, stopSignal } = this.journal
-    const { cancel } = inbox
     if (stopSignal.aborted) this.inFlight.threw((this.cancellation ??= stopSignal.reason as Error))
-    if (cancel !== undefined) this.inFlight.threw((this.cancellation ??= new Error(cancel)))
+    if (inbox.cancel !== undefined) this.inFlight.threw((this.cancellation ??= new Error(inbox.cancel)))
   }
 
   nowMs(): number {

@@ -46,7 +46,7 @@ function FromField({ run }: { readonly run: RunDetails }) {
   if (!run.awaits_repair || completed.length === 0) return null
   return (
     <label>
-      {retry.from}
+      {cleanup ? sagaText.value.steps : retry.from}
       <select name="from" required={cleanup !== undefined}>
         <option value="">{cleanup ? retry.choose : retry.keep}</option>
         {completed.map(({ name }) => (

@@ -77,7 +77,7 @@ export const sagaMessages = sectionMessages(
       keep: 'Keep all results',
       choose: 'Choose a step',
       cleanup: (steps: string) =>
-        `After the failure, the run ran ${steps}, as in a catch or finally block. A plain retry would keep what that did, so choose a step to repeat from, or cancel the run.`,
+        `After the failure, the function went on to “${steps}”, as in a catch or finally block. A plain retry would keep what that did, so choose a step to repeat from, or cancel the run.`,
       accept: 'Accept changed code, even if it fails, ends or repeats work that a run has passed',
       repeat: (step: string) => `Compensate and repeat from ${step}`,
     },

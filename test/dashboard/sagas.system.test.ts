@@ -1,0 +1,87 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Dure } from '../../src/app/dure.ts'
+import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
+import { startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
+import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
+import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { FakeNodes } from './fake-nodes.ts'
+
+test.runIf(requireChromium())(
+  'an operator resolves each kind of stuck run',
+  { timeout: 90_000 },
+  async () => {
+    const logger = { warn() {}, error() {} }
+    const dure = new Dure(new ReferenceStore(new ReferenceModel()), undefined, { logger })
+    let release = 1
+    const mail = () => (release < 3 ? Promise.reject(new Error('the mail server is down')) : 'sent')
+    const order = dure.saga(
+      'order',
+      async (steps) => {
+        await steps.step('charge', () => 'ch_1', { undo() {} })
+        await steps.patched('gift wrap')
+        if (steps.id === 'changed') return release > 1 ? 'early' : steps.receive('go')
+        return steps.step('mail', mail, { attempts: 1 }).catch(async (error) => {
+          if (steps.id === 'caught') await steps.step('release', () => {})
+          throw error
+        })
+      },
+      { undoOn: [] },
+    )
+    await using _worker = await order.work()
+    const reach = (id: string, state: string) =>
+      vi.waitUntil(async () => (await order.get(id).state())?.state === state, 10_000)
+    for (const id of ['caught', 'changed', 'held']) await order.start(undefined, { id })
+    await reach('changed', 'waiting')
+    release = 2
+    await order.get('changed').send('go')
+    for (const id of ['caught', 'changed', 'held']) await reach(id, 'stuck')
+
+    const fake = new FakeNodes()
+    await fake.start()
+    const dashboard = await startDashboard({
+      playStory: playOnThread,
+      port: 0,
+      commands: { program: 'dure', where: '' },
+      nodes: () => fake.nodes,
+      act: fake.act,
+      connect: async () => dure,
+    })
+    const browser = await launchChromium()
+    onTestFinished(async () => {
+      await browser.close()
+      await dashboard.close()
+      fake.close()
+    })
+    const page = await browser.newPage()
+    const dialog = page.getByRole('dialog')
+    const see = async (path: string, text: string): Promise<void> => {
+      await page.goto(`http://127.0.0.1:${dashboard.port}/#/sagas/order${path}`)
+      await page.getByText(text).first().waitFor()
+    }
+    const confirm = async (name: string, fill: () => Promise<unknown>): Promise<void> => {
+      await page.getByRole('button', { name, exact: true }).click()
+      await fill()
+      await dialog.getByRole('button', { name }).click()
+    }
+
+    await see('?state=stuck', 'Retries by itself')
+    expect(await page.getByText('Retries by itself').count()).toBe(1)
+    await see('/runs/held', 'The run uses the new code from here on.')
+    await confirm('Stop run', () => dialog.getByLabel('Reason').fill('account deleted'))
+    await reach('held', 'stopped')
+    await see('?state=stopped', 'account deleted')
+
+    await see('/runs/changed', 'Needs other code')
+    await confirm('Retry', () => dialog.getByRole('checkbox').check())
+    expect(await order.get('changed').result()).toBe('early')
+
+    release = 3
+    await see('/runs/caught', 'Needs an operator')
+    await confirm('Retry', async () => {
+      expect(await dialog.textContent()).toContain('went on to “release”')
+      await dialog.getByRole('combobox').selectOption('mail')
+    })
+    expect(await order.get('caught').result()).toBe('sent')
+  },
+)
