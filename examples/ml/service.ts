@@ -23,8 +23,8 @@ export async function mlService(dure: Dure): Promise<Hono> {
     // `start` would return an existing run of this name, whatever its settings.
     await reserveName(dure, input)
     const started = await training.start(input, { id: input.name })
-    // Gives a run that failed, as in an outage, another attempt. Any other run is unaffected.
-    if (started.isDuplicate) await started.restart()
+    // Resumes a run that an outage has held, or restarts one that was cancelled. Any other run is unaffected.
+    if (started.isDuplicate && !(await started.retry())) await started.restart()
     return context.json({ version: await started.result() })
   })
 

@@ -38,6 +38,7 @@ export function reserveName(dure: Dure, { name, epochs }: Run): Promise<void> {
 /**
  * The workflow that trains, evaluates and registers a model, and returns its version. The steps pass on the keys of
  * checkpoints, so the weights may have any size. `onEpoch` is called before the epoch's checkpoint is saved.
+ * Only a name that is taken fails a run. After any other error it keeps its epochs, and retries by itself.
  */
 export async function openTraining(
   dure: Dure,
@@ -49,42 +50,44 @@ export async function openTraining(
   const load = async (key: string | undefined): Promise<Model> =>
     key ? loadModel(checkpoints, key) : new Model()
 
-  return dure.saga('training', async (steps, { name, epochs }: Run) => {
-    await steps.step('reserve name', () => reserveName(dure, { name, epochs }), {
-      onError: (error) => (error instanceof Conflict ? 'fail' : 'retry'),
-    })
-    // Registered weights may be live, so a repeated run must not write them again.
-    const registered = await steps.step('find version', () => registry.find(MODEL, name))
-    if (registered !== null) return registered
+  return dure.saga(
+    'training',
+    async (steps, { name, epochs }: Run) => {
+      await steps.step('reserve name', () => reserveName(dure, { name, epochs }))
+      // Registered weights may be live, so a repeated run must not write them again.
+      const registered = await steps.step('find version', () => registry.find(MODEL, name))
+      if (registered !== null) return registered
 
-    await steps.step('start', () => log.note(`${name}/start`, { text: `${epochs} epochs` }))
+      await steps.step('start', () => log.note(`${name}/start`, { text: `${epochs} epochs` }))
 
-    let latest: string | undefined
-    for (let epoch = 1; epoch <= epochs; epoch++) {
-      latest = await steps.step(`epoch-${epoch}`, async ({ signal }) => {
-        const model = await load(latest)
-        const loss = model.train(trainingSet)
-        await onEpoch?.(epoch, loss, latest)
-        const key = `${name}/epoch-${epoch}`
-        // `resume` reuses the chunks of a trainer that was killed during this upload.
-        await checkpoints.put(key, model.toBytes(), { metadata: { loss }, resume: true, signal })
-        // A retry of this step needs the previous checkpoint, so keep at least two.
-        await checkpoints.prune({ prefix: `${name}/`, keepLast: 3, signal })
-        return key
+      let latest: string | undefined
+      for (let epoch = 1; epoch <= epochs; epoch++) {
+        latest = await steps.step(`epoch-${epoch}`, async ({ signal }) => {
+          const model = await load(latest)
+          const loss = model.train(trainingSet)
+          await onEpoch?.(epoch, loss, latest)
+          const key = `${name}/epoch-${epoch}`
+          // `resume` reuses the chunks of a trainer that was killed during this upload.
+          await checkpoints.put(key, model.toBytes(), { metadata: { loss }, resume: true, signal })
+          // A retry of this step needs the previous checkpoint, so keep at least two.
+          await checkpoints.prune({ prefix: `${name}/`, keepLast: 3, signal })
+          return key
+        })
+      }
+
+      await steps.step('evaluate', async () => {
+        const percent = Math.round(100 * (await load(latest)).accuracy(testSet))
+        await log.note(`${name}/evaluation`, { text: `accuracy ${percent}%`, after: `${name}/start` })
       })
-    }
 
-    await steps.step('evaluate', async () => {
-      const percent = Math.round(100 * (await load(latest)).accuracy(testSet))
-      await log.note(`${name}/evaluation`, { text: `accuracy ${percent}%`, after: `${name}/start` })
-    })
-
-    return steps.step('register', async () => {
-      // Registered weights have their own store, which is never pruned.
-      await dure.blobs('weights').put(name, (await load(latest)).toBytes())
-      const version = await registry.register(MODEL, name)
-      await log.note(name, { text: `version ${version}`, after: `${name}/evaluation` })
-      return version
-    })
-  })
+      return steps.step('register', async () => {
+        // Registered weights have their own store, which is never pruned.
+        await dure.blobs('weights').put(name, (await load(latest)).toBytes())
+        const version = await registry.register(MODEL, name)
+        await log.note(name, { text: `version ${version}`, after: `${name}/evaluation` })
+        return version
+      })
+    },
+    { undoOn: [Conflict] },
+  )
 }

@@ -10,7 +10,7 @@ export interface Trip {
 /** The address of each service, which the service registers when it starts. */
 export const addressesOf = (dure: Dure) => dure.keyspace<string>('addresses')
 
-/** A permanent rejection, which must not be retried. */
+/** A service has rejected the booking. This is the only error that cancels a trip. */
 class Refused extends Error {}
 
 /**
@@ -36,16 +36,19 @@ export function tripOf(dure: Dure): Saga<Trip, string> {
     return answer
   }
 
-  return dure.saga('trip', async (steps, trip: Trip) => {
-    const book = (name: string, service: string) =>
-      steps.step(name, (step) => ask('PUT', service, trip, step), {
-        undo: (step) => ask('DELETE', service, trip, step),
-        attempts: 100,
-        onError: (error) => (error instanceof Refused ? 'fail' : 'retry'),
-      })
-    const room = await book('room', 'hotel')
-    const seat = await book('seat', 'airline')
-    await book('pay', 'bank')
-    return `${room}, ${seat}`
-  })
+  return dure.saga(
+    'trip',
+    async (steps, trip: Trip) => {
+      const book = (name: string, service: string) =>
+        steps.step(name, (step) => ask('PUT', service, trip, step), {
+          undo: (step) => ask('DELETE', service, trip, step),
+          attempts: 100,
+        })
+      const room = await book('room', 'hotel')
+      const seat = await book('seat', 'airline')
+      await book('pay', 'bank')
+      return `${room}, ${seat}`
+    },
+    { undoOn: [Refused] },
+  )
 }

@@ -94,19 +94,19 @@ test('a name that is used again after its run has expired leaves its version unc
   expect(await weights()).toEqual(before)
 })
 
-test('repeating the request of a failed run trains again', async () => {
+test('repeating the request resumes a run that a long outage has held', async () => {
   await using dure = await withoutReplicas()
   const app = await mlService(dure)
-  const train = async (): Promise<Response> => {
-    const response = app.request('/runs', { method: 'POST', body: '{"name":"first","epochs":1}' })
-    await dure.advance(600_000)
-    return response
-  }
+  const train = () => app.request('/runs', { method: 'POST', body: '{"name":"first","epochs":1}' })
+  const first = train()
   {
     using _outage = vi.spyOn(Model.prototype, 'train').mockImplementation(() => {
       throw new Error('no GPU is available')
     })
-    expect((await train()).status).toBe(503)
+    await dure.advance(2 * 86_400_000)
   }
-  expect(await (await train()).json()).toEqual({ version: 1 })
+  expect(await (await openTraining(dure)).get('first').state()).toMatchObject({ state: 'stuck' })
+  const responses = Promise.all([first, train()])
+  await dure.advance(600_000)
+  for (const response of await responses) expect(await response.json()).toEqual({ version: 1 })
 })

@@ -1,6 +1,5 @@
 /** A saga that waits up to a week for the customer, and compensates if they never verify their address. */
 import { eq } from 'drizzle-orm'
-import { DureError } from 'dure'
 import { db, dure } from '../connections.ts'
 import { callProvider, PROVIDER_ATTEMPTS } from '../providers.ts'
 import { tenants } from '../schema.ts'
@@ -9,7 +8,7 @@ import { removeTenant } from './remove-tenant.ts'
 
 const WEEK_MS = 7 * 24 * 3_600_000
 
-const isExpired = (error: unknown): boolean => error instanceof DureError && error.code === 'not-acquired'
+class SignUpExpired extends Error {}
 
 export const onboarding = dure.saga(
   'onboarding',
@@ -21,9 +20,13 @@ export const onboarding = dure.saga(
       { attempts: PROVIDER_ATTEMPTS, undo: ({ signal }) => removeTenant(tenantId, signal) },
     )
 
-    // The saga is suspended here, and occupies no worker. After a week this throws, which removes the tenant.
-    const isVerified = await steps.receive<boolean>('verified', { waitMs: WEEK_MS })
-    if (!isVerified) {
+    // The saga is suspended here, and occupies no worker.
+    const answer = await steps.race('answer', {
+      answered: () => steps.receive<boolean>('verified'),
+      expired: () => steps.sleep('a week', WEEK_MS),
+    })
+    if (answer.name === 'expired') throw new SignUpExpired('the address was not verified within a week')
+    if (!answer.value) {
       // A rejection is an expected outcome, so it compensates in a step. Throwing would log an error.
       await steps.step('remove tenant', ({ signal }) => removeTenant(tenantId, signal), {
         attempts: PROVIDER_ATTEMPTS,
@@ -39,6 +42,6 @@ export const onboarding = dure.saga(
       }),
     )
   },
-  // An outage or a bug must not remove a customer, so any other failure waits for `dure saga retry`.
-  { onError: (error) => (isExpired(error) ? 'undo' : 'stuck') },
+  // Only this error removes the tenant. After an outage or a bug, the run is held and retries by itself.
+  { undoOn: [SignUpExpired] },
 )

@@ -54,7 +54,13 @@ export class Fulfilment {
   }
 
   async charge(order: Order): Promise<void> {
-    await this.#payment('PUT', chargePath(order), { coins: order.total })
+    try {
+      await this.#payment('PUT', chargePath(order), { coins: order.total })
+    } catch (error) {
+      // A new customer's wallet opens a moment later. A `Refusal`, even as the cause, would cancel the order.
+      const isEarly = error instanceof Refusal && error.code === 'not-found'
+      throw isEarly ? new Error(error.message) : error
+    }
   }
 
   async refund(order: Order): Promise<void> {

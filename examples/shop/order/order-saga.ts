@@ -6,9 +6,6 @@ import type { Order, Orders } from './orders.ts'
 
 export const ORDER_SAGA = 'shop-order'
 
-/** Only a refusal cancels an order. An outage delays it, and so does a new wallet that is not open yet. */
-const isFinal = (error: unknown): error is Refusal => error instanceof Refusal && error.code !== 'not-found'
-
 type Action = (step: Step) => Promise<void>
 
 /** Reserves, charges and ships an order. If a step is refused, the steps are compensated in reverse order. */
@@ -19,7 +16,6 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
       const step = (name: string, { run, undo }: { run: Action; undo: Action }): Promise<void> =>
         steps.step(name, recordingRefusal(order, run), {
           ...UNTIL_DONE,
-          onError: (error) => (isFinal(error) ? 'fail' : 'retry'),
           undo: unlessErased(order, undo),
         })
 
@@ -49,13 +45,14 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
         undo: (claim) => orders.update(order.id, { state: 'open' }, claim),
       })
     },
-    { keepMs: KEEP_MS },
+    // Only a refusal cancels an order. An outage or a bug delays it.
+    { undoOn: [Refusal], keepMs: KEEP_MS },
   )
 
   function recordingRefusal({ id }: Order, run: Action): Action {
     return (claim) =>
       run(claim).catch(async (error: unknown) => {
-        if (isFinal(error)) await orders.update(id, { reason: error.code }, claim)
+        if (error instanceof Refusal) await orders.update(id, { reason: error.code }, claim)
         throw error
       })
   }
