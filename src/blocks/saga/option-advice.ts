@@ -20,6 +20,7 @@ export const foreignSagaOptions: Advice = {
   ...retriesOfSteps,
   ...advise('set `concurrency` on saga.work', 'concurrency'),
   ...advise('use `onError`, or `onTrouble` of saga.work', 'onFailure'),
+  ...advise('use `undoOn`', 'nonRetryableErrorTypes', 'compensateOn', 'rollbackOn'),
   ...advise('use `keepMs`', 'retention', 'workflowRetention'),
 }
 
@@ -60,6 +61,7 @@ export const foreignWorkOptions: Advice = {
     'workerConcurrency',
     'maxConcurrentWorkflowTaskExecutions',
   ),
+  ...advise('set `undoOn` on dure.saga', 'undoOn'),
   ...advise('use `onTrouble`, or `onError` of a step or of dure.saga', 'onError', 'onFailure'),
 }
 
@@ -68,6 +70,7 @@ export const foreignStepOptions: Advice = {
   ...advise('use `timeoutMs`', 'startToCloseTimeout', 'scheduleToCloseTimeout'),
   ...advise('use `backoffMs`', 'backoff', 'retryDelay', 'retryBackoff', 'intervalSeconds', 'backoffRate'),
   ...advise('use `undo`', 'compensate', 'compensation', 'rollback'),
+  ...advise('set `undoOn` on dure.saga', 'undoOn', 'nonRetryableErrorTypes'),
 }
 
 export const foreignReceiveOptions: Advice = {

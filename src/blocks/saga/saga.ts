@@ -46,8 +46,8 @@ const CONCURRENCY = 10
 export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOptions<Input> {
   /**
    * The version of the saga function (default 1). If you change the code but keep the version, running sagas continue
-   * with the new code. For an incompatible change, raise the version, and keep the old function deployed until all
-   * sagas of the old version have ended.
+   * with the new code; see `steps.patched`. For a rewrite, raise the version, and keep the old function deployed until
+   * all sagas of the old version have ended.
    */
   readonly version?: number
   /**
@@ -59,14 +59,17 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
   readonly keepMs?: number
   /**
    * The classes of business errors, such as `[Declined, SoldOut]`. Such an error is not retried, and compensates the run
-   * unless the function catches it. Any other uncaught error holds the run, which then retries by itself. A child without
-   * `undoOn` and `onError` follows its parent. Otherwise, without them, every uncaught error compensates.
+   * unless the function catches it. Any other uncaught error holds the run as `stuck`, and the run retries by itself for
+   * 23 hours. Pass `[]` if the saga has no business errors. The errors of jobs and children are matched by class name.
+   *
+   * A child with neither `undoOn` nor `onError` follows its parent. Any other saga with neither is compensated after
+   * every uncaught error.
    */
   readonly undoOn?: readonly ErrorClass[] | undefined
   /**
    * Called with the error of a failed run. `undo` compensates the run. `stuck` holds it, with the results of its steps,
-   * for `run.retry` or `run.cancel`. Without an answer, `undoOn` decides. A failed step arrives as `step-failed`, with a copy of its error as
-   * the `cause`.
+   * for `run.retry` or `run.cancel`. If it returns nothing, `undoOn` decides. A failed step arrives as `step-failed`,
+   * with a copy of its error as the `cause`.
    */
   readonly onError?: OnSagaError | undefined
 }
@@ -150,15 +153,15 @@ declare module './steps.ts' {
 }
 
 /**
- * A durable workflow of several steps. If its process dies, another one resumes it. If it fails, its steps are
- * compensated.
+ * A durable workflow of several steps. If its process dies, another one resumes it. If it fails with a business
+ * error, its steps are compensated.
  *
  * ```ts
  * const trip = dure.saga('trip', async (steps, order: Order) => {
  *   const room = await steps.step('room', ({ key }) => hotel.book(order, key), { undo: ({ key }) => hotel.cancel(key) })
  *   await steps.step('pay', ({ key, signal }) => bank.charge(order, { idempotencyKey: key, signal }))
  *   return { room }
- * }, { version: 1 })
+ * }, { undoOn: [Declined] })
  * await using trips = await trip.work()
  * const run = await trip.start(order, { id: order.id })
  * console.log((await run.result()).room)
@@ -308,8 +311,12 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
    * would run a step. It calls no handler, takes no lock and writes nothing. Run it before a deploy.
    *
    * ```ts
-   * const { checked, problems } = await order.checkReplay()
+   * const { affected, problems } = await order.checkReplay()
+   * for (const { id, reason } of problems) console.error(id, reason)
+   * if (affected > 0) process.exitCode = 1
    * ```
+   *
+   * It needs only a role that may read the saga. The code between the steps does run. Children are not checked.
    */
   async checkReplay(options: CallOptions = {}): Promise<ReplayReport> {
     checkOptionNames(this.#context, options, { call: 'saga.checkReplay', names: callNames })
