@@ -57,6 +57,7 @@ export async function showSaga(
     parent: parent && `${parent.saga}/${parent.id}`,
     input: preview(input),
     result: preview(result),
+    unread: summary.unreceived && shortened(summary.unreceived.map(({ name }) => name).join(', ')),
     // The end of this message says what to do, so it is not shortened.
     error: isStuck && withFlags(summary.error ?? ''),
   }

@@ -11,7 +11,7 @@ import { type FoundRun, foundRun, scanRuns } from './find-runs.ts'
 import { lastPartOf } from './run-index.ts'
 import { identityOf, type RunRecord, rowKey, usedIdQueueOf } from './saga-rows.ts'
 
-// Children and jobs, above all dead letters, can outlive the retention of their run. For that long, a tombstone keeps
+// Children and jobs can outlive the retention of their run. For that long, a tombstone keeps
 // what `purge` needs to find them.
 
 /** Most children are removed right after their parent, so the checks begin early and back off. */

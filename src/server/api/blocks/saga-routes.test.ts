@@ -55,6 +55,18 @@ test('a repeated signal succeeds after the run has ended', async () => {
   expect((await send('q')).status).toBe(400)
 })
 
+test('an ended run lists the signals that it never received', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const trip = dure.saga('trip', () => 1)
+  const run = await trip.start(undefined, { id: 'a' })
+  await run.send('payment', { cardName: 'visa' })
+  await using _worker = await trip.work()
+  await run.result()
+  expect((await callApi(dure)(`GET ${RUNS}/a`)).body.unreceived).toEqual([
+    { name: 'payment', sent_at_ms: expect.any(Number), data: { cardName: 'visa' } },
+  ])
+})
+
 test('a step is flagged while its compensation fails', async () => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const call = callApi(dure)

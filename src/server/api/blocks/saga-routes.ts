@@ -145,6 +145,10 @@ const runDetails = runSummary.extend({
   input: z.unknown().optional(),
   result: z.unknown().optional(),
   error_details: errorDetails.optional(),
+  unreceived: z
+    .array(z.object({ name: z.string(), sent_at_ms: z.number().optional(), data: z.unknown().optional() }))
+    .optional()
+    .meta({ description: 'The messages that an ended run accepted and never received.' }),
   steps: z.array(step).meta({ description: 'In the order in which they began.' }),
 })
 
@@ -281,6 +285,7 @@ export const sagaRoutes: readonly Route[] = [
       return {
         ...snakeCased(run),
         error_details: errorBodyOf(run.errorDetails),
+        unreceived: run.unreceived?.map((each) => snakeCased(each)),
         steps: run.steps.map((each) => ({
           ...snakeCased(each),
           result: query.results === 'true' ? each.result : undefined,
