@@ -14,7 +14,7 @@ function define(dure: Dure) {
   return { queue, saga }
 }
 
-test('a restored backup has the collected, uncollected and waiting jobs of a saga', {
+test('a restored backup has the collected, uncollected and waiting jobs of a saga, and a stopped run', {
   timeout: 60_000,
 }, async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-saga-'))
@@ -33,6 +33,7 @@ test('a restored backup has the collected, uncollected and waiting jobs of a sag
       return 4
     })
     await eventually(() => queue.count()).toMatchObject({ running: 0, waiting: 1 })
+    await (await saga.start(undefined, { id: 'stopped' })).stop('account deleted')
     await dure.backup(file)
   }
   const { code, stderr } = await runInProcess(['restore', file, '--into', into, '--embedded'])
@@ -43,4 +44,5 @@ test('a restored backup has the collected, uncollected and waiting jobs of a sag
   await using _jobs = await queue.work(({ data }) => -data)
   await using _sagas = await saga.work()
   expect(await saga.get('a').result({ waitMs })).toEqual([1, 4, -3])
+  await expect(saga.get('stopped').result({ waitMs })).rejects.toMatchObject({ code: 'stopped' })
 })

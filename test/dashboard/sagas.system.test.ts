@@ -4,6 +4,7 @@ import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import { startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
+import type { KeyspaceRequester } from '../../src/server/api/console/cluster-routes.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 
@@ -46,6 +47,7 @@ test.runIf(requireChromium())(
       nodes: () => fake.nodes,
       act: fake.act,
       connect: async () => dure,
+      keyspace: fake.keyspace as KeyspaceRequester,
     })
     const browser = await launchChromium()
     onTestFinished(async () => {
