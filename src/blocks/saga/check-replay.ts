@@ -74,13 +74,18 @@ async function problemOf(
   const { phase, stuck } = journal.run
   if ((stuck?.phase ?? phase) === 'undoing')
     return findMissingCompensation(journal, (await replayCompensations(replayer, journal)).compensations)
-  const { execution, outcome } = await dryRun(replayer, journal)
-  const failure = execution.replayFailure
-  if (failure !== undefined)
-    return { step: execution.addedStep ?? failure.step, reason: describeReplayFailure(failure) }
-  if (outcome !== undefined) return findMissingCompensation(journal, execution.compensations)
-  const reason = `the function awaited something other than a step for ${REPLAY_MS} ms, so the run could not be checked`
-  return { step: [...execution.compensations.keys()].at(-1), reason }
+  return dryRun(replayer, journal, (execution, outcome) => {
+    const { replayFailure: failure, addedStep, compensations } = execution
+    if (failure?.change !== undefined && execution.wouldRunAddedStep) {
+      const reason = `the new step ${addedStep} would run, although this run is already at the step ${failure.step}: if it must not, put it behind steps.patched`
+      return { step: addedStep, reason }
+    }
+    if (failure !== undefined)
+      return { step: addedStep ?? failure.step, reason: describeReplayFailure(failure) }
+    if (outcome !== undefined) return findMissingCompensation(journal, compensations)
+    const reason = `the function awaited something other than a step for ${REPLAY_MS} ms, so the run could not be checked`
+    return { step: [...compensations.keys()].at(-1), reason }
+  })
 }
 
 /** Stands in for a claim. Every write compares the run's row with `absent`, so none can commit. */

@@ -77,7 +77,9 @@ test('an operator can accept that a held run ends early', async () => {
 test('an added plain step runs once, and checkReplay lists it without running it', async () => {
   const { dure, deploy, order, run, effects } = await shippedOrder()
   const saga = await deploy(order((steps) => steps.step('audit', () => effects.push('audit'))))
-  expect((await saga.checkReplay()).problems).toMatchObject([{ id: 'a', step: 'audit' }])
+  expect((await saga.checkReplay()).problems).toMatchObject([
+    { id: 'a', step: 'audit', reason: expect.stringContaining('would run') },
+  ])
   expect(effects).toEqual(['pay', 'ship'])
   await dure.advance(2 * HOUR)
   expect([await stateOf(run), effects]).toEqual(['done', ['pay', 'ship', 'audit', 'review']])

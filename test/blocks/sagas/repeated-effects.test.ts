@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import type { Steps } from '../../../src/entries/index.ts'
 import { fail, HOUR, MINUTE } from '../jobs/helpers.ts'
 import { releases, stateOf } from './releases.ts'
 
@@ -64,4 +65,16 @@ test('a step that ran beside the failed one does not prevent a retry', async () 
   isBroken = false
   await dure.advance(5 * MINUTE)
   expect(await run.result({ waitMs: 0 })).toEqual([true, 'sent'])
+})
+
+test('a retry accepts a fix that replaces the failed step', async () => {
+  const { dure, deploy } = await releases({ onError: () => 'stuck' })
+  const order = (name: string, ship: () => string) => (steps: Steps) =>
+    steps.step('pay', () => 1).then(() => steps.step(name, ship, { attempts: 1 }))
+  const run = await (await deploy(order('ship', () => fail('a bug')))).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  await deploy(order('ship by post', () => 'shipped'))
+  await run.retry()
+  await dure.advance(MINUTE)
+  expect(await run.result({ waitMs: 0 })).toBe('shipped')
 })

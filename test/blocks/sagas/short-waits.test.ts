@@ -31,6 +31,39 @@ test('a semaphore around a step that retries gets its permit back', async () => 
   expect(await Promise.all(runs.map(stateOf))).toEqual(Array(5).fill('done'))
 })
 
+test.for(['all', 'allSettled'] as const)(
+  'a semaphore around the steps of Promise.%s keeps its permits through an outage',
+  async (method) => {
+    const { dure } = await start()
+    const limit = limitOf(2)
+    let isDown = true
+    const body = async (steps: Steps) => {
+      const mail = limit(() => steps.step('mail', () => isDown && fail('503'), { attempts: 1 }))
+      const invoice = limit(() =>
+        steps.step('render', () => dure.sleep(100)).then(() => steps.step('file', () => 1)),
+      )
+      await (method === 'all'
+        ? Promise.all([mail, invoice])
+        : Promise.allSettled([mail, invoice]).then(() => mail))
+    }
+    const saga = dure.saga('order', body, { undoOn: [] })
+    await saga.work()
+    const run = await saga.start(null, { id: 'a' })
+    await dure.advance(HOUR)
+    isDown = false
+    await dure.advance(HOUR)
+    expect(await stateOf(run)).toBe('done')
+  },
+)
+
+test('checkReplay returns the permits of a semaphore', async () => {
+  const { dure } = await start()
+  const limit = limitOf(2)
+  const saga = dure.saga('answer', (steps) => limit(() => steps.step('model', () => 1)))
+  for (const id of range(5)) await saga.start(null, { id: `${id}` })
+  expect(await saga.checkReplay()).toEqual({ checked: 5, affected: 0, problems: [] })
+})
+
 test.for([
   { waitMs: MINUTE, calls: 1 },
   { waitMs: 2 * MINUTE, calls: 2 },

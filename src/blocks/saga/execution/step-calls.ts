@@ -50,6 +50,7 @@ export class StepCalls {
   #endLateAwaits: (() => void) | undefined
   #hasEnded = false
   #hasReturned = false
+  #isDiscarded = false
 
   constructor(context: BlockContext, saga: string, options: Options) {
     this.#options = options
@@ -134,6 +135,20 @@ export class StepCalls {
    * run and its locks are released.
    */
   async interrupt(reason: unknown): Promise<void> {
+    if (!this.#rejectPending(reason)) return
+    const settled = new AbortController()
+    void Promise.allSettled([this.#body]).then(() => settled.abort())
+    await pause(this.#context.runtime, UNWIND_MS, settled.signal)
+  }
+
+  /** Rejects the pending calls of a replay that is given up, so that it returns what it holds, such as the permit of a semaphore. */
+  discard(): void {
+    this.#isDiscarded = true
+    this.#rejectPending(new Error('this replay was discarded, and the run itself is not affected'))
+  }
+
+  /** Returns whether any call was pending. */
+  #rejectPending(reason: unknown): boolean {
     const interruption = { reason, rejections: 0 }
     this.#interruption = interruption
     for (const call of [...this.#pending]) {
@@ -141,10 +156,7 @@ export class StepCalls {
       interruption.rejections = 1
       this.#reject(call, interrupted(call.name, reason))
     }
-    if (interruption.rejections === 0) return
-    const settled = new AbortController()
-    void Promise.allSettled([this.#body]).then(() => settled.abort())
-    await pause(this.#context.runtime, UNWIND_MS, settled.signal)
+    return interruption.rejections > 0
   }
 
   throwIfInterrupted(call: PendingCall): void {
@@ -154,7 +166,7 @@ export class StepCalls {
       return
     // The saga function called a new step after the saga failed, probably for cleanup, so warn that the step will not
     // run. Calls that began before the failure are no longer in `#pending`, and get no warning.
-    if (interruption.rejections++ > 0 && this.#pending.has(call)) {
+    if (interruption.rejections++ > 0 && this.#pending.has(call) && !this.#isDiscarded) {
       this.warnOnce(
         'step-refused',
         name,

@@ -8,10 +8,18 @@ import { missingResult, resultOf } from '../attempt/step-result.ts'
 import type { UndoOn } from '../attempt/undo-on.ts'
 import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import { checkStepName, NEVER, nextOrderOf, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import {
+  checkStepName,
+  hasFailed,
+  NEVER,
+  nextOrderOf,
+  type StepEnd,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
 import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
 import { CompletionOrder, rankOf } from './completion-order.ts'
-import { InFlight, never, type Suspension } from './in-flight.ts'
+import type { ExecutionOptions, Residency } from './execution-options.ts'
+import { InFlight, never } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
 import { type EventTime, nextIteration, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
 import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
@@ -20,34 +28,6 @@ import { StopPoint } from './stop-point.ts'
 
 const STEPS_MAX = 10_000
 const STEPS_WARNING = 8_000
-
-/** Lets a run wait in memory instead of being suspended; see `worker/resident-runs.ts`. */
-export interface Residency {
-  /** Called when the function can only wait. Returns whether the run stays in memory. */
-  stay(waits: Suspension): boolean
-  /** Returns what a run that has stayed in memory must await before it continues. */
-  resume(): Promise<void> | undefined
-}
-
-export interface ExecutionOptions {
-  /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
-  readonly replayed?: readonly string[]
-  /** With `replayed`: these steps, and those without a record, return at once with a result that throws when used. */
-  readonly skipped?: readonly string[] | undefined
-  /** Whether the run stops after each step, so that the saga function is replayed from the start for the next step. */
-  readonly isStepwise?: boolean
-  /**
-   * Decides, for an error that a replay throws before it has reached all recorded steps, whether the saga is suspended
-   * and retried later (true) or fails (false).
-   */
-  readonly isRetried?: (error: unknown) => boolean
-  /** If set, no handler runs, no lock is taken and nothing is written: steps that have not ended wait forever. */
-  readonly isDryRun?: boolean
-  readonly residency?: Residency | undefined
-  readonly undoOn?: UndoOn | undefined
-  /** Validates and encodes the input of `continueAsNew`. */
-  readonly encodeInput: (input: unknown) => Promise<Uint8Array>
-}
 
 /**
  * The state of one run of a saga function, and the operations that all kinds of step share: register, begin, wait and
@@ -63,8 +43,13 @@ export class StepScheduler {
   readonly isDryRun: boolean
   readonly undoOn: UndoOn | undefined
   readonly stopPoint: StopPoint
-  /** The calls that may not begin in the run's past. They wait, because a parallel branch may yet get back. */
-  readonly deferred = new Set<PendingCall>()
+  /**
+   * The calls that may not begin in the run's past. They wait, because a parallel branch may yet get back. In a dry run
+   * they include those that a worker would run, as `allowed`.
+   */
+  readonly deferred = new Map<PendingCall, 'allowed' | 'forbidden'>()
+  /** For each step that has thrown: how many steps the function had called until then. */
+  readonly calledBeforeFailure = new Map<string, number>()
   readonly #residency: Residency | undefined
   readonly skipsAdded: boolean
   readonly #skipped: ExecutionOptions['skipped']
@@ -125,6 +110,8 @@ export class StepScheduler {
       onFailed: (error, lock) => this.retriesAfter(error, lock),
       skipsLocks: isDryRun,
       onReturned: (name) => {
+        if (hasFailed(journal.steps.get(name) ?? {}))
+          this.calledBeforeFailure.set(name, this.compensations.size)
         this.stopPoint.returned(name)
         this.#releaseDeferred()
       },
@@ -329,8 +316,8 @@ export class StepScheduler {
     if (this.#replayed !== undefined) return never()
     // The record of a race or a patch has its end already, and has no effect.
     const isNew = existing === undefined && fields.end === undefined && call.frame.handler === undefined
-    const isRestricted = fields.untilMs !== undefined || this.isDryRun || this.stopPoint.isStrict
-    if (isNew && isRestricted && this.isInPast) await this.#defer(call)
+    const isForbidden = fields.untilMs !== undefined || this.stopPoint.isStrict
+    if (isNew && (isForbidden || this.isDryRun) && this.isInPast) await this.#defer(call, isForbidden)
     if (this.isDryRun && fields.end === undefined) await this.#waitForever(call)
     this.#hasAdvanced ||= existing?.kind !== 'sleep'
     const inside = call.frame.handler?.step
@@ -356,19 +343,20 @@ export class StepScheduler {
     return record
   }
 
-  async #defer(call: PendingCall): Promise<void> {
+  async #defer(call: PendingCall, isForbidden: boolean): Promise<void> {
     this.calls.throwIfInterrupted(call)
-    this.deferred.add(call)
+    this.deferred.set(call, isForbidden ? 'forbidden' : 'allowed')
     await this.#waitForever(call)
     this.deferred.delete(call)
   }
 
-  #waitForever({ name, frame }: PendingCall): Promise<void> {
-    return this.inFlight.until(name, NEVER, { isOver: () => hasLost(frame.branch) })
+  #waitForever(call: PendingCall): Promise<void> {
+    this.calls.throwIfInterrupted(call)
+    return this.inFlight.until(call.name, NEVER, { isOver: () => hasLost(call.frame.branch) })
   }
 
   #releaseDeferred(): void {
-    if (this.stopPoint.isReached) for (const { name } of this.deferred) this.inFlight.endWait(name)
+    if (this.stopPoint.isReached) for (const { name } of this.deferred.keys()) this.inFlight.endWait(name)
   }
 
   /**

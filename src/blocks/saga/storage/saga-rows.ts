@@ -304,7 +304,7 @@ export const isStopped = ({ stoppedIn, generation = 0 }: RunRecord): boolean => 
 type StepRecords = ReadonlyMap<string, StepRecord>
 type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
 
-export const hasFailed = ({ end = {} }: StepRecord): boolean => 'failed' in end
+export const hasFailed = ({ end = {} }: Pick<StepRecord, 'end'>): boolean => 'failed' in end
 
 /** The outermost recorded step around a nested step, or the step itself. */
 export function rootOf(steps: StepRecords, record: StepRecord): StepRecord {
@@ -381,10 +381,7 @@ export const stepKey = (saga: string, id: string, step: string, progress: Progre
   fitKey(`${withGeneration(escapeColons(saga), ...keyVersionOf(progress, step))}/${id}/${step}`)
 
 /** The generation and the round in a step's key. After a restart, a step that was not compensated keeps those it had. */
-export function keyVersionOf(
-  progress: Progress,
-  step: string,
-): readonly [generation: number, round?: number] {
+function keyVersionOf(progress: Progress, step: string): readonly [generation: number, round?: number] {
   const { generation = 0, keptKeys } = progress.run
   const round = roundOf(progress, step)
   if (round) return [generation, round]

@@ -6,9 +6,10 @@ import type { Compensation } from '../attempt/compensation.ts'
 import { failedStepsIn } from '../attempt/step-result.ts'
 import type { UndoOn } from '../attempt/undo-on.ts'
 import { hasLost } from '../execution/call-frame.ts'
+import type { ExecutionOptions } from '../execution/execution-options.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
 import type { ReplayFailure } from '../execution/replay-failure.ts'
-import { type ExecutionOptions, StepScheduler } from '../execution/step-scheduler.ts'
+import { StepScheduler } from '../execution/step-scheduler.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
@@ -118,7 +119,28 @@ export class Execution implements Steps {
 
   /** A new step that may not begin, because it is in the run's past. */
   get addedStep(): string | undefined {
-    return [...this.#scheduler.deferred].find(({ frame }) => !hasLost(frame.branch))?.name
+    return [...this.#scheduler.deferred.keys()].find(({ frame }) => !hasLost(frame.branch))?.name
+  }
+
+  /** Whether a dry run has stopped only at plain steps in the run's past, which a worker would run. */
+  get wouldRunAddedStep(): boolean {
+    const kinds = new Set(this.#scheduler.deferred.values())
+    return kinds.has('allowed') && !kinds.has('forbidden')
+  }
+
+  /** The steps that the function has called after one of these steps, given by `order`, threw. */
+  stepsCalledAfter(failed: readonly number[]): string[] {
+    const { calledBeforeFailure, compensations, journal } = this.#scheduler
+    const counts = [...calledBeforeFailure].flatMap(([name, count]) =>
+      failed.includes(journal.steps.get(name)!.order) ? count : [],
+    )
+    return [...compensations.keys()].slice(Math.min(compensations.size, ...counts))
+  }
+
+  /** Gives up a replay that has ended. Its `catch` and `finally` blocks run, but no step does. */
+  discard(): void {
+    this.stop()
+    this.#scheduler.calls.discard()
   }
 
   /** Whether the function has yet to get back to where an earlier run was. */

@@ -49,7 +49,7 @@ export class HeldRuns {
     if (verdict === 'undo') return false
     await execution.recordAborted()
     const failed = execution.stepsToReopen(error)
-    const cleanup = await this.#cleanupSteps(journal, failed)
+    const cleanup = await this.#cleanupSteps(journal, execution, failed)
     const advice = cleanup ? ` (${describeCleanup(cleanup)})` : describeKeyExpiry(journal, failed)
     const reason = `${errorText(error)}${problem}${advice}`
     // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
@@ -95,18 +95,23 @@ export class HeldRuns {
   }
 
   /**
-   * Finds the steps that ran only because of the failures, as those in `catch` and `finally` do. They are the ones that a
-   * replay does not call while the failed steps are pending.
+   * Finds the steps that ran only because of the failures, as those in `catch` and `finally` do. They were called after a
+   * failure, and a replay does not call them while the failed steps are pending.
    */
-  async #cleanupSteps(journal: Journal, failed: readonly number[]): Promise<string[] | undefined> {
+  async #cleanupSteps(
+    journal: Journal,
+    execution: Execution,
+    failed: readonly number[],
+  ): Promise<string[] | undefined> {
     const firstOrder = Math.min(...failed)
-    const later = [...journal.steps].filter(
-      ([name, { order, inside }]) =>
-        order > firstOrder && inside === undefined && !name.startsWith(PATCH_PREFIX),
-    )
+    const later = execution.stepsCalledAfter(failed).filter((name) => {
+      const { order = -1, inside } = journal.steps.get(name) ?? {}
+      return order > firstOrder && inside === undefined && !name.startsWith(PATCH_PREFIX)
+    })
     if (later.length === 0) return undefined
-    const { execution } = await dryRun(this.#code, journal.withOpenSteps(failed))
-    const names = later.map(([name]) => name).filter((name) => !execution.compensations.has(name))
+    const names = await dryRun(this.#code, journal.withOpenSteps(failed), ({ compensations }) =>
+      later.filter((name) => !compensations.has(name)),
+    )
     return names.length > 0 ? names.slice(0, CLEANUP_STEPS_MAX) : undefined
   }
 

@@ -78,7 +78,7 @@ function frontierBefore({ run, steps }: Journal, failed: ReadonlySet<number>): F
   const previous = earlier.length === 0 ? [] : [Math.max(...earlier.map(({ order }) => order))]
   return {
     generation: run.generation,
-    orders: [...previous, ...failed],
+    orders: previous,
     nextOrder: nextOrderOf(steps),
     isWaived: earlier.length === 0 || undefined,
   }

@@ -4,9 +4,9 @@ import { stepsToCompensate } from '../attempt/compensation.ts'
 import { whenReturned } from '../attempt/step-attempt.ts'
 import { encodeReturned } from '../attempt/step-result.ts'
 import { UndoOn } from '../attempt/undo-on.ts'
+import type { ExecutionOptions } from '../execution/execution-options.ts'
 import type { Outcome } from '../execution/in-flight.ts'
 import { originOf } from '../execution/replay-failure.ts'
-import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import type { Steps } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { blocksCompensation, readRecord } from '../storage/saga-rows.ts'
@@ -55,11 +55,15 @@ export function replayerOf(context: BlockContext, code: SagaCode, always?: Optio
   }
 }
 
-/** Replays a journal without any effect, until the function can only wait. The outcome is undefined if that takes too long. */
-export async function dryRun(
+/**
+ * Replays a journal without any effect, until the function can only wait, and returns what `inspect` finds. The outcome is
+ * undefined if the replay takes too long.
+ */
+export async function dryRun<Finding>(
   replayer: Replayer,
   journal: Journal,
-): Promise<{ readonly execution: Execution; readonly outcome: Outcome | undefined }> {
+  inspect: (execution: Execution, outcome: Outcome | undefined) => Finding,
+): Promise<Finding> {
   const execution = replayer.create(journal, { isDryRun: true, isRetried: () => true })
   const ended = new AbortController()
   try {
@@ -67,10 +71,10 @@ export async function dryRun(
       replayer.execute(execution, journal),
       pause(replayer.runtime, REPLAY_MS, ended.signal),
     ])
-    return { execution, outcome: outcome ?? undefined }
+    return inspect(execution, outcome ?? undefined)
   } finally {
     ended.abort()
-    execution.stop()
+    execution.discard()
   }
 }
 

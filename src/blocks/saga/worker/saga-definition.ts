@@ -2,7 +2,7 @@ import type { OnTrouble } from '../../core/trouble.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { PerKey } from '../../queue/keys/key-limits.ts'
 import type { ErrorClass } from '../attempt/undo-on.ts'
-import type { ExecutionOptions } from '../execution/step-scheduler.ts'
+import type { ExecutionOptions } from '../execution/execution-options.ts'
 import type { Steps } from '../steps.ts'
 
 /** Decides what happens to a run whose function has thrown. */

@@ -159,7 +159,9 @@ export class SagaRunner {
     })
     let outcome = await this.#execute(execution, journal, resident)
     if (outcome.kind === 'waits' && execution.replayFailure)
-      return this.#stuck.retryReplay(journal, execution.replayFailure, execution)
+      return this.#stuck
+        .retryReplay(journal, execution.replayFailure, execution)
+        .finally(() => execution.discard())
     if (replaysEachStep) outcome = await this.#checkDeterminism(journal, execution, recorded, outcome)
     switch (outcome.kind) {
       case 'lost':
