@@ -216,7 +216,7 @@ export const pureUses: Readonly<Record<string, string>> = {
   'src/blocks/blob/upload.ts': 'node:crypto',
   'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/queue/keys/long-keys.ts': 'node:crypto',
-  'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
+  'src/blocks/saga/storage/derived-ids.ts': 'node:crypto',
   'src/blocks/service/derived-keys.ts': 'node:crypto',
   // It only asks whether the caller's stream has been read.
   'src/blocks/blob/chunker.ts': 'node:stream',

@@ -31,6 +31,7 @@ import {
   isStopped,
   logRange,
   NEVER,
+  PATCH_PREFIX,
   type Phase,
   parseQueueName,
   REPAIR_MARKER,
@@ -102,7 +103,10 @@ export interface SagaStateOptions extends CallOptions {
   readonly results?: boolean | undefined
 }
 
-export { isPatch, type StepState } from './step-state.ts'
+export type { StepState }
+
+/** Whether this entry is the record of `steps.patched`, and not a step. */
+export const isPatch = ({ name }: StepState): boolean => name.startsWith(PATCH_PREFIX)
 
 export const SAGA_STATES: readonly SagaSummary['state'][] = [
   'running',

@@ -9,12 +9,12 @@ import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
 import { deleteRows } from './storage/delete-rows.ts'
+import { childId } from './storage/derived-ids.ts'
 import { callbackPrefix, jobIdPrefix, tokenPrefix } from './storage/fan-out.ts'
 import { type FoundRun, readRuns } from './storage/find-runs.ts'
 import { deliverIncoming } from './storage/incoming.ts'
 import { markRemoving, removeRun } from './storage/remove-run.ts'
 import {
-  childId,
   identityOf,
   isStopped,
   jobOfSaga,

@@ -1,5 +1,5 @@
 import type { ErrorDetails } from '../../foundation/error-details.ts'
-import { isStopped, NEVER, PATCH_PREFIX, type RunRecord, type StepRecord } from './storage/saga-rows.ts'
+import { isStopped, NEVER, type RunRecord, type StepRecord } from './storage/saga-rows.ts'
 
 export interface StepState {
   readonly name: string
@@ -30,9 +30,6 @@ export interface StepState {
   /** With `results`: what the step returned. Absent for jobs whose results exceed 1 MB in total. */
   readonly result?: unknown
 }
-
-/** Whether this entry is the record of `steps.patched`, and not a step. */
-export const isPatch = ({ name }: StepState): boolean => name.startsWith(PATCH_PREFIX)
 
 export function stepStateOf(name: string, record: StepRecord, nowMs: number, run: RunRecord): StepState {
   const hasSagaEnded = run.endedAt !== undefined

@@ -64,7 +64,7 @@ test.for(Object.keys(rewrites))('%s behind steps.patched does not affect an olde
 
 test('an operator can accept that a held run ends early', async () => {
   const { dure, deploy, order, run } = await shippedOrder()
-  await deploy(order((steps) => steps.step('pay', fail, { undo() {} }).then(() => 'return')))
+  await deploy(order((steps) => steps.step('pay', () => fail(), { undo() {} }).then(() => 'return')))
   await dure.advance(2 * HOUR)
   await run.retry()
   await dure.advance(MINUTE)
@@ -88,7 +88,7 @@ test('an added plain step runs once, and checkReplay lists it without running it
 test('a removed step and a change in the future of a run are no problems', async () => {
   const { dure, deploy, run } = await shippedOrder()
   const saga = await deploy(async (steps) => {
-    await steps.step('pay', fail, { undo() {} })
+    await steps.step('pay', () => fail(), { undo() {} })
     await steps.sleep('delivery', HOUR)
     await steps.sleep('return period', HOUR)
     return 'closed'

@@ -4,7 +4,7 @@ import { start } from '../jobs/helpers.ts'
 export type Body = (steps: Steps, input: number) => unknown
 
 /** Opens Dure on a virtual clock. `deploy` replaces the worker of the saga `order` with one for other code. */
-export async function releases(options?: SagaOptions) {
+export async function releases(options?: SagaOptions<number>) {
   const { dure, logged } = await start()
   let worker: AsyncDisposable | undefined
   const define = (body: Body) => dure.saga('order', body, options)

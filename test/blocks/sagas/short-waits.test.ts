@@ -70,7 +70,10 @@ test.for([
 ])('a function that sleeps for $waitMs ms is called $calls time(s)', async ({ waitMs, calls }) => {
   const { dure } = await start()
   let called = 0
-  const saga = dure.saga('s', (steps) => ++called && steps.sleep('wait', waitMs))
+  const saga = dure.saga('s', (steps) => {
+    called++
+    return steps.sleep('wait', waitMs)
+  })
   await saga.work()
   const run = await saga.start(null, { id: 'a' })
   await dure.advance(1_000)

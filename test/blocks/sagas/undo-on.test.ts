@@ -72,7 +72,7 @@ test.for(['job', 'child'] as const)('an outage in a %s holds the run until it ha
   let isDown = true
   let refunds = 0
   const mail = () => isDown && fail('503')
-  const queue = dure.queue<number>('mail')
+  const queue = dure.queue<number, unknown>('mail')
   await queue.work(mail, { attempts: 1 })
   const child = dure.saga('mail', async (steps) => {
     await steps.step('render', () => true, { undo: () => refunds++ })

@@ -1,8 +1,9 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { childId } from '../storage/derived-ids.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
-import { childId, identityOf, type Parent, readRun, roundOf, rowKey } from '../storage/saga-rows.ts'
+import { identityOf, type Parent, readRun, roundOf, rowKey } from '../storage/saga-rows.ts'
 
 export function parentOf({ claimed: { saga, id }, run, steps }: Journal, step: string): Parent {
   return {

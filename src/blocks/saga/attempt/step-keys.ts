@@ -5,8 +5,9 @@ import { type KeyScope, keyScopes } from '../../core/key-scope.ts'
 import { withCauses } from '../../core/listed-class.ts'
 import { logOf } from '../../core/monitor.ts'
 import { dateOf } from '../../schedule/due-times.ts'
+import { fitKey, stepKey } from '../storage/derived-ids.ts'
 import type { Journal } from '../storage/journal.ts'
-import { fitKey, identityOf, type StepRecord, stepKey } from '../storage/saga-rows.ts'
+import { identityOf, type StepRecord } from '../storage/saga-rows.ts'
 import { DAY_MS } from '../storage/used-id.ts'
 
 /** The most key uses that a step's record lists. */

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -9,7 +8,6 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
-import { hashOf } from '../../queue/keys/group-rows.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
@@ -19,10 +17,8 @@ import { hashOf } from '../../queue/keys/group-rows.ts'
 type Part = 'end' | 'fan' | 'in' | 'incoming' | 'interrupt' | 'list' | 'log' | 'run' | 'tombstone' | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
-const ID_BYTES_MAX = 512
+export const ID_BYTES_MAX = 512
 const STEP_BYTES_MAX = 384
-/** The maximum length of a step's idempotency key. It is the limit that Dure sets for all idempotency keys. */
-const KEY_CHARACTERS_MAX = 128
 /** Maximum size of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
 /** How many of the steps that a run waits for are named in `waitsFor`. */
@@ -302,7 +298,7 @@ export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boo
 export const isStopped = ({ stoppedIn, generation = 0 }: RunRecord): boolean => stoppedIn === generation
 
 type StepRecords = ReadonlyMap<string, StepRecord>
-type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
+export type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
 
 export const hasFailed = ({ end = {} }: Pick<StepRecord, 'end'>): boolean => 'failed' in end
 
@@ -360,40 +356,6 @@ function checkKeyPart(what: string, part: string, bytesMax: number, advice: stri
     `${what} is ${isString ? `${Buffer.byteLength(part)} bytes long` : described(part)}`,
     `use a string of 1 to ${bytesMax} bytes${advice}`,
   )
-}
-
-/** Returns the key unchanged if it fits. A longer key is truncated, and ends with a hash of the whole key. */
-export function fitKey(key: string, charactersMax: number = KEY_CHARACTERS_MAX): string {
-  if (key.length <= charactersMax) return key
-  const hash = createHash('sha256').update(key).digest('hex').slice(0, 32)
-  return `${key.slice(0, charactersMax - hash.length - 1).toWellFormed()}~${hash}`
-}
-
-/**
- * Appends the generation and the round to a name, so that the idempotency keys and child ids of steps differ from those
- * before a restart or a repetition.
- */
-const withGeneration = (name: string, generation = 0, round = 0): string =>
-  `${name}${generation === 0 ? '' : `#${generation}`}${round === 0 ? '' : `~${round}`}`
-
-/** The idempotency key of a step: the same on every attempt and in the compensation. */
-export const stepKey = (saga: string, id: string, step: string, progress: Progress): string =>
-  fitKey(`${withGeneration(escapeColons(saga), ...keyVersionOf(progress, step))}/${id}/${step}`)
-
-/** The generation and the round in a step's key. After a restart, a step that was not compensated keeps those it had. */
-function keyVersionOf(progress: Progress, step: string): readonly [generation: number, round?: number] {
-  const { generation = 0, keptKeys } = progress.run
-  const round = roundOf(progress, step)
-  if (round) return [generation, round]
-  return keptKeys?.generation === generation
-    ? (keptKeys.steps[hashOf(step)] ?? [keptKeys.base])
-    : [generation]
-}
-
-/** The id of the child saga that a step starts. */
-export function childId({ id, step, generation, round }: Parent): string {
-  const whole = `${withGeneration(id, generation, round)}/${step}`
-  return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
 
 /** Decodes the `end` row of a saga. */

@@ -7,13 +7,13 @@ import { reportTrouble } from '../../core/monitor.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { decodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
+import { fitKey } from '../storage/derived-ids.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { removeRun } from '../storage/remove-run.ts'
 import {
   endedQueueOf,
   enqueueSaga,
-  fitKey,
   identityOf,
   NEVER,
   type Parent,

@@ -1,0 +1,84 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { Outage } from '../../core/circuit-breaker.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf, reportTrouble } from '../../core/monitor.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
+import type { ClaimLoop } from '../claim/claim-loop.ts'
+import { type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
+
+/** Bridges the time between two calls of a cron job. Each call that finds the outage unchanged stores it again. */
+const TTL_MS = 24 * 60 * 60_000
+
+/** Connects the circuit breaker of a queue's worker to its claims, its health and the store. */
+export class WorkerBreaker {
+  readonly #ref: QueueRef
+  readonly #loop: ClaimLoop
+  readonly #onTrouble: OnTrouble | undefined
+  readonly #where: string
+  readonly #key: Uint8Array
+  #isStored = false
+
+  constructor(ref: QueueRef, loop: ClaimLoop, onTrouble: OnTrouble | undefined) {
+    this.#ref = ref
+    this.#loop = loop
+    this.#onTrouble = onTrouble
+    this.#where = `queue ${ref.queue}`
+    this.#key = rowKey(ref.queue, 'breaker')
+  }
+
+  succeeded(): void {
+    const { breaker, background } = this.#loop
+    const where = this.#where
+    const wasOpen = breaker.isOpen
+    breaker.succeeded()
+    if (!wasOpen) return
+    this.#loop.wake()
+    background.restore()
+    const message = `${where}: the circuit breaker closed, and retries resume`
+    logOf(this.#ref.context).warn({ event: 'breaker-closed', where }, message)
+  }
+
+  /** Records a failure, and returns whether it is attributed to an outage. */
+  readonly failed = ({ id, name }: StoredJob, error: unknown, isLast: boolean): boolean => {
+    const { breaker, background } = this.#loop
+    const wasOpen = breaker.isOpen
+    const isOutage = breaker.failed(id, isLast, name)
+    if (breaker.isOpen === wasOpen) return isOutage
+    this.#loop.wake()
+    background.degrade(error)
+    const summary = 'one job after another fails, so the circuit breaker holds back retries'
+    reportTrouble(this.#ref.context, this.#onTrouble, { kind: 'resting', where: this.#where, error, summary })
+    return true
+  }
+
+  /** Continues an outage that an earlier worker has stored. */
+  async load(): Promise<void> {
+    const { breaker, closing: signal } = this.#loop
+    try {
+      const { value } = await this.#ref.context.store.get(this.#key, { signal })
+      this.#isStored = value !== undefined
+      if (value !== undefined) breaker.resume(JSON.parse(text(value)) as Outage)
+    } catch {
+      // The breaker then opens by itself, and the worker's claims report a store that fails.
+    }
+  }
+
+  /**
+   * Stores the outage, or deletes one that has ended. A worker that runs until it is idle calls this, because otherwise
+   * each such worker would charge attempts before it noticed the outage. Other workers store none, so that a deploy with a
+   * fix retries at once.
+   */
+  async save(): Promise<void> {
+    const { context } = this.#ref
+    const { outage } = this.#loop.breaker
+    try {
+      if (outage !== undefined)
+        await context.store.put(this.#key, utf8(JSON.stringify(outage)), { ttlMs: TTL_MS })
+      else if (this.#isStored) await context.store.delete(this.#key)
+    } catch (err) {
+      const where = this.#where
+      const message = `${where}: the state of the circuit breaker could not be stored for the next worker: ${errorText(err)}`
+      logOf(context).warn({ event: 'close-not-idle', where, err }, message)
+    }
+  }
+}
