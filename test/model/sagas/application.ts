@@ -1,5 +1,6 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
+import type { RetrySagaOptions } from '../../../src/blocks/saga/saga-run.ts'
 import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { absent } from '../../../src/ports/key-value/version.ts'
@@ -10,7 +11,7 @@ import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { checkLists, purgeAndCheck } from './find-and-purge.ts'
-import { type Operation, operation, type Setup, setup } from './generator.ts'
+import { holds, type Operation, operation, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
 import { addProgram, type History, type Run } from './history.ts'
 import { SagaCode } from './saga-code.ts'
@@ -72,7 +73,7 @@ class SagasApplication implements Application<Operation> {
       case 'cancel':
         return this.#cancel(run, operation.inTransaction)
       case 'retry':
-        return this.#retry(run, operation.options.from)
+        return this.#retry(run, operation.options)
       case 'retry many':
         return this.#sagaOf(this.#world.observer, run.start.saga).retryMany({
           ...operation.options,
@@ -164,11 +165,11 @@ class SagasApplication implements Application<Operation> {
     run.reply = follow(this.#world, run.name, run.handle.result())
   }
 
-  async #retry(run: Run, step: string | undefined): Promise<void> {
+  async #retry(run: Run, { from: step, acceptChanges }: RetrySagaOptions): Promise<void> {
     const hasStep = (await run.handle.state())?.steps.some(({ name }) => name === step)
     const from = hasStep && (await this.#isHeld(run)) ? step : undefined
     const line = this.#world.log(`${run.name} is retried from ${from ?? 'its failure'}`)
-    if (!(await run.handle.retry({ from })) || from === undefined) return
+    if (!(await run.handle.retry({ from, acceptChanges })) || from === undefined) return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
   }
@@ -187,22 +188,23 @@ class SagasApplication implements Application<Operation> {
 
   /** Resumes a held run or its held children a few times, and then gives up. */
   async #repair(run: Run): Promise<void> {
+    const { setup } = this.#history
     const child = this.#sagaOf(this.#world.observer, 'child')
     const { steps = [] } = (await run.handle.state()) ?? {}
     const isHeld = await this.#isHeld(run)
     const hasCall = steps.some(
       ({ name, state }) => state === 'waiting' && run.start.program[Number(name)]?.kind === 'child',
     )
-    const mayHoldChild = hasCall && this.#history.setup.child.onError !== undefined
+    const mayHoldChild = hasCall && (holds(setup.child) || setup.parent.undoOn !== undefined)
     if (!isHeld && !(mayHoldChild && (await collect(child.list({ state: 'stuck' }))).length > 0)) return
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
-    else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
+    else if (isHeld) await this.#retry(run, { from: run.repairs === 2 ? '0' : undefined })
     else await child.retryMany({ state: 'stuck' })
   }
 
   async #isHeld({ handle, isCancelled }: Run): Promise<boolean> {
-    if (this.#history.setup.parent.onError === undefined || isCancelled) return false
+    if (!holds(this.#history.setup.parent) || isCancelled) return false
     return (await handle.state())?.state === 'stuck'
   }
 

@@ -27,10 +27,15 @@ const hold = () => 'stuck' as const
 const sagaOptions = options<Omit<SagaOptions<number>, 'perKey'>>({
   version: [2],
   onError: [hold],
+  undoOn: [[]],
   schema: [anySchema()],
   keepMs: [600_000, 600_000, 10 * DAY_MS],
   key: [oneKey, threeKeys],
 })
+
+/** Whether a saga with these options holds a run that fails. No error of this model is listed in `undoOn`. */
+export const holds = ({ onError, undoOn }: Drawn<typeof sagaOptions>): boolean =>
+  (onError ?? undoOn) !== undefined
 
 export const setup = record({
   parent: sagaOptions,
@@ -120,7 +125,10 @@ export const operation = fc.oneof(
   variant(3, 'cancel', { run: reference, inTransaction: fc.boolean() }),
   variant(2, 'retry', {
     run: reference,
-    options: options<Omit<RetrySagaOptions, keyof CallOptions>>({ from: ['0', '1', '0.1'] }),
+    options: options<Omit<RetrySagaOptions, keyof CallOptions>>({
+      from: ['0', '1', '0.1'],
+      acceptChanges: [true],
+    }),
   }),
   variant(1, 'retry many', {
     run: reference,

@@ -2,7 +2,7 @@ import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../ha
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
-import { failAtOnce } from './generator.ts'
+import { failAtOnce, holds } from './generator.ts'
 import type { Action, History, Run } from './history.ts'
 
 export const guarantees: Guarantees<History> = {
@@ -16,7 +16,7 @@ export const guarantees: Guarantees<History> = {
         if (results[at] === 'rejected' && mayFail(history, action)) continue
         const count = history.effects.get(action.name) ?? 0
         // Without an `undo`, the effect of each repetition stays. A retry also repeats a child that has failed.
-        const mayRepeat = repetitions.length > 0 || (history.setup.parent.onError && isInChild(action))
+        const mayRepeat = repetitions.length > 0 || (holds(history.setup.parent) && isInChild(action))
         if (count !== 1 && !(count > 1 && ((mayRepeat && !action.undo) || outlivesKey(history, action))))
           yield `${action.name} took effect ${count} times`
         if (results[at] !== action.name) yield `${action.name} returned ${results[at]}`
@@ -51,7 +51,7 @@ export const guarantees: Guarantees<History> = {
     for (const action of actions) {
       const { name, attempts, undo, instruction } = action
       const { repetitions } = runs.find((run) => run.actions.includes(action))!
-      const repeatsFrom = setup.parent.onError && isInChild(action) ? 0 : (repetitions[0] ?? Infinity)
+      const repeatsFrom = holds(setup.parent) && isInChild(action) ? 0 : (repetitions[0] ?? Infinity)
       // A repeated step may start again once a compensation has succeeded.
       const againFrom = Math.max(
         repeatsFrom,
@@ -71,7 +71,7 @@ export const guarantees: Guarantees<History> = {
     for (const { actions, repetitions } of runs)
       for (const action of actions) {
         // A repetition of the step starts without a result.
-        const mayRepeat = repetitions.length > 0 || (setup.parent.onError && isInChild(action))
+        const mayRepeat = repetitions.length > 0 || (holds(setup.parent) && isInChild(action))
         if (action.isUndoneWithoutResult && !mayRepeat) yield `the undo of ${action.name} had no result`
       }
   },
@@ -80,9 +80,9 @@ export const guarantees: Guarantees<History> = {
     for (const { name, hasWokenEarly } of programs) if (hasWokenEarly) yield `${name} woke early`
   },
 
-  *'with an onError that holds it, a run is compensated only if it is cancelled'(history) {
+  *'with an onError or undoOn that holds it, a run is compensated only if it is cancelled'(history) {
     for (const { name, reply, isCancelled } of accepted(history))
-      if (history.setup.parent.onError && reply.code === 'undone' && !isCancelled)
+      if (holds(history.setup.parent) && reply.code === 'undone' && !isCancelled)
         yield `${name} was compensated`
   },
 
@@ -93,7 +93,7 @@ export const guarantees: Guarantees<History> = {
       yield* misinformed(action, policy, 'tasks')
       // A step that an operator repeats adds its jobs again.
       const { repetitions } = runs.find((run) => run.actions.includes(action))!
-      const mayRepeat = repetitions.length > 0 || (setup.parent.onError ?? setup.child.onError) !== undefined
+      const mayRepeat = repetitions.length > 0 || holds(setup.parent) || holds(setup.child)
       let round = 0
       const rounds = Map.groupBy(action.attempts, ({ told }) =>
         mayRepeat && told.attempt === 1 ? ++round : round,
@@ -115,7 +115,7 @@ export const guarantees: Guarantees<History> = {
 function outlivesKey({ setup, world }: History, { name, instruction, attempts }: Action): boolean {
   if (instruction.kind !== 'step' || instruction.effect !== 'transaction') return false
   const unknown = attempts.find((each) => each.outcome !== 'throws' && !hasSucceeded(each))
-  const mayBeHeld = (setup.parent.onError ?? setup.child.onError) !== undefined
+  const mayBeHeld = holds(setup.parent) || holds(setup.child)
   if (!mayBeHeld || unknown === undefined) return false
   const warning = `the step ${name.split(/[/#]/).at(-2)} may repeat the effect`
   return attempts.some(
