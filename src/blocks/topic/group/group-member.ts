@@ -91,6 +91,8 @@ export class GroupMember<Data> implements Closable {
     this.#context = context
     this.#limits = context.groupLimits ?? GROUP_LIMITS
     this.ended = this.#end.promise
+    // The failure is logged and shown by `health()`, so it need not end a process that does not await `ended`.
+    this.ended.catch(() => undefined)
     const rows = (this.#rows = new GroupRows(topic, options.group))
     const health = (this.#health = new GroupHealth(context, rows, options.onTrouble))
     const breaker = (this.#breaker =
@@ -213,6 +215,8 @@ export class GroupMember<Data> implements Closable {
     this.#stop()
     this.#health.fail(error)
     this.#end.reject(error)
+    // A stopped member must not keep its share from those that subscribe again. `close` repeats this, and throws its error.
+    this.#membership.close().catch(() => undefined)
   }
 
   readonly #loseAll = (): void => {
