@@ -44,6 +44,9 @@ export function classifyResult({ status, message, wasNotSent }: CallResult): Ret
   // enabled, since the last login.
   if (status === grpc.unauthenticated || /revision of auth store is old|user name is empty/.test(message))
     return 'log-in'
+  // A proxy can send any status after it has forwarded the request, and so can gRPC if the response is too large.
+  const isFromEtcd = /^(etcdserver|auth|mvcc|lease): |received message larger than max/.test(message)
+  if (!isFromEtcd && status !== grpc.unimplemented) return 'unknown'
   if (status === grpc.resourceExhausted) return /too many requests/.test(message) ? 'refused' : 'final'
   // The member is a learner, or cannot serve this request yet, so a later attempt or another member may succeed. Match
   // the message, because the status is `unavailable` up to etcd 3.5 and `failed precondition` from 3.6.
