@@ -16,7 +16,7 @@ export const hasPooler = hasPrerequisite({
   requiredBy: 'DURE_POOLER',
 })
 
-/** Starts a PgBouncer in front of a server, and returns its URL. */
+/** Starts a PgBouncer in front of a server, and returns its URL. The suffix `_dure` selects a second pool. */
 export async function startPooler(
   serverUrl: string,
   cleanup: AsyncDisposableStack,
@@ -31,6 +31,7 @@ export async function startPooler(
     settings,
     `[databases]
 postgres = host=127.0.0.1 port=${new URL(serverUrl).port} user=app
+postgres_dure = host=127.0.0.1 port=${new URL(serverUrl).port} user=app dbname=postgres pool_size=5
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = ${port}

@@ -262,6 +262,21 @@ describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 
     await expect((await openOn(url)).keyspace('pages').get('home')).rejects.toMatchObject(refusal)
   })
 
+  test('a subscriber that was seeded from a physical copy refuses clients', async () => {
+    const [publisher, url] = [await createOriginal(), await createOriginal()]
+    // Such a copy is identical to a store that has never been copied.
+    await ask(publisher, 'create publication seeded for all tables')
+    await ask(publisher, `select pg_create_logical_replication_slot('seeded', 'pgoutput')`)
+    await ask(
+      url,
+      `create subscription seeded connection '${publisher}' publication seeded with (create_slot = false, copy_data = false)`,
+    )
+    const pages = (await openOn(url)).keyspace('pages')
+    await expect(pages.put('home', 1, { timeoutMs: 2_000 })).rejects.toThrow('logical replica')
+    await ask(url, 'alter subscription seeded disable')
+    expect((await pages.get('home')).value).toBe('first')
+  })
+
   test('a logical replica follows confirmations, refuses clients, and takes over at a cutover', async () => {
     const url = await createOriginal()
     const replica = await createDatabase(server.url)

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Transaction } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
-import type { Connections } from './connections.ts'
+import { type Connections, OTHER_CONNECTION_MS } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
 import { OVERDUE_MS } from './overdue-rows.ts'
 import { EXPIRY_GRACE_MS } from './schema/clients.ts'
@@ -55,6 +55,8 @@ export class Expiry {
   #hasPolled = false
   /** The last check that a read has made. */
   #check: { readonly atMs: number; readonly done: Promise<void> } | undefined
+  /** The number of such checks that are in flight. */
+  #checkCount = 0
   #isClosed = false
 
   constructor(connections: Connections, writes: Writes, isNeeded: () => boolean) {
@@ -75,21 +77,25 @@ export class Expiry {
   }
 
   /** Removes expired rows, unless this client polls for them or has just checked. */
-  async beforeRead(call: Call): Promise<void> {
+  async beforeRead(call: Call, isInTransaction = false): Promise<void> {
     const atMs = performance.now()
-    if (this.#check === undefined || atMs - this.#check.atMs > POLL_MS) {
+    // Behind a full pooler, a check waits for the application's transaction, so all its reads share one short wait.
+    const isShared = isInTransaction && this.#checkCount > 0
+    if (this.#check === undefined || (atMs - this.#check.atMs > POLL_MS && !isShared)) {
       if (this.#hasPolled) return
       this.#check = { atMs, done: this.#removeIfDue() }
     }
     // The read takes the rest of the call's time, and reports a server that does not respond.
     const { done } = this.#check
-    await call.wait<void>(call.remainingMs / 2, (resolve) => {
+    const limitMs = isInTransaction ? this.#check.atMs + OTHER_CONNECTION_MS - atMs : Infinity
+    await call.wait<void>(Math.min(limitMs, call.remainingMs / 2), (resolve) => {
       void done.then(resolve)
       return () => {}
     })
   }
 
   async #removeIfDue(): Promise<void> {
+    this.#checkCount++
     try {
       if ((await this.#ask(null)).leftMs > 0) return
       const call = new Call(REMOVAL_WAIT_MS)
@@ -98,6 +104,8 @@ export class Expiry {
       while ((await this.#ask(null)).leftMs < -OVERDUE_MS)
     } catch (error) {
       if (!this.#isClosed) this.#warning.failed(error)
+    } finally {
+      this.#checkCount--
     }
   }
 

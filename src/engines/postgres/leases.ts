@@ -8,6 +8,8 @@ import type { Writes } from './write/writes.ts'
 const RELEASE_MS = 5_000
 /** How many keep-alives are sent for a lease during one TTL. */
 const KEEP_ALIVES_PER_TTL = 3
+const POOLER_ADVICE =
+  "Dure connects through a pooler, where keep-alives wait while transactions hold all server connections. Workers then lose their jobs, which run again. Keep the total concurrency of handlers that hold a transaction below the pool's size (default_pool_size in PgBouncer), or give Dure a direct URL or a pool of its own"
 
 interface Kept {
   /** When the last acknowledged keep-alive was sent. The lease is valid for `ttlMs` from then. */
@@ -25,6 +27,9 @@ export class Leases {
   readonly #held = new Map<HeldLease, Kept>()
   readonly #toKeep = new Set<HeldLease>()
   #isKeeping = false
+  /** The number of keep-alives that were sent since the last response to one. */
+  #unansweredCount = 0
+  #hasWarned = false
 
   constructor(connections: Connections, calls: Calls, writes: Writes) {
     this.#connections = connections
@@ -41,8 +46,7 @@ export class Leases {
 
   async grant({ ttlMs, signal, timeoutMs }: LeaseOptions): Promise<Lease> {
     const { schema } = this.#connections
-    const text = `insert into ${schema}.lease (ttl, due)
-      select $1 * interval '1 millisecond', clock_timestamp() + $1 * interval '1 millisecond' where ${schema}.enter_timeline() returning id`
+    const text = `select ${schema}.grant_lease($1 * interval '1 millisecond') as id`
     let sentMs = 0
     const id = await this.#calls.run({ signal, timeoutMs }, async (call) => {
       sentMs = performance.now()
@@ -128,12 +132,15 @@ export class Leases {
       `update ${schema}.lease set due = clock_timestamp() + ttl where id = any($1) and due > clock_timestamp() and ${hasSeenCommits} returning id`
     const longestMs = Math.max(...leases.map(({ ttlMs }) => ttlMs))
     const sentMs = performance.now()
+    this.#unansweredCount++
     try {
       const call = new Call(longestMs / KEEP_ALIVES_PER_TTL)
       const rows = await this.#connections.queryVerified(call, {
         text,
         values: [leases.map(({ engineId }) => engineId)],
       })
+      this.#unansweredCount = 0
+      this.#hasWarned = false
       const found = new Set(rows.map(({ id }) => Number(id)))
       for (const lease of leases) {
         const kept = this.#held.get(lease)
@@ -166,7 +173,15 @@ export class Leases {
     const kept = this.#held.get(lease)
     if (kept === undefined) return true
     if (performance.now() < kept.fromMs + lease.ttlMs) return false
-    this.#lose(lease, `no keep-alive was acknowledged within its ${lease.ttlMs} ms`)
+    const reason = `no keep-alive was acknowledged within its ${lease.ttlMs} ms`
+    if (this.#connections.isPooled && this.#unansweredCount > 0 && !this.#hasWarned) {
+      this.#hasWarned = true
+      this.#connections.warn(
+        { event: 'pooler-full' },
+        `a lease was lost, because ${reason}. ${POOLER_ADVICE}`,
+      )
+    }
+    this.#lose(lease, reason)
     return true
   }
 

@@ -10,6 +10,7 @@ import type { Warn } from './warnings.ts'
 export class SeenCommits {
   /** Marks all leases of the store as lost, and returns their ids. */
   loseLeases: () => readonly number[] = () => []
+  onRecovered: () => void = () => {}
   readonly #schema: string
   readonly #warn: Warn
   #latest = 0
@@ -49,9 +50,10 @@ export class SeenCommits {
     ])
     this.#lostLeases = []
     this.#latest = 0
+    this.onRecovered()
     this.#warn(
       { event: 'commits-lost' },
-      `the schema ${this.#schema}: PostgreSQL has lost acknowledged commits in a failover or a restore. This process gives up its leases, and its workers continue from the stored state. Synchronous replication prevents such losses in a failover`,
+      `the schema ${this.#schema}: PostgreSQL has lost acknowledged commits in a failover or a restore, or its tables were truncated. This process gives up its leases, and its workers continue from the stored state. Synchronous replication prevents such losses in a failover`,
     )
   }
 }

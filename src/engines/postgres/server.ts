@@ -73,7 +73,7 @@ function borrowedServer(pool: Pool): Server {
 
 /** Runs a statement on a pooled connection. After an error or a timeout the connection is closed, because it may be busy or lead to a former primary. */
 export async function runStatement(
-  server: Server,
+  server: Pick<Server, 'checkOut'>,
   text: string,
   values: readonly unknown[],
   timeoutMs: number,

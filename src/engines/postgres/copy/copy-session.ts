@@ -1,7 +1,7 @@
 import type { Client } from 'pg'
 import { withoutSecrets } from '../../../drivers/postgres/postgres-url.ts'
-import { isUserError } from '../../../drivers/postgres/server-errors.ts'
-import { DureError } from '../../../foundation/errors.ts'
+import { isTransactionAborted, isUserError } from '../../../drivers/postgres/server-errors.ts'
+import { DureError, type Outcome } from '../../../foundation/errors.ts'
 import type { StoreRecord } from '../../../ports/key-value/store-records.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { checkOptions } from '../options.ts'
@@ -69,7 +69,7 @@ export class CopySession {
 
   query(text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
     return this.run(text, values).catch((cause: unknown) => {
-      throw serverError(this.name, cause)
+      throw serverError(this.name, cause, isTransactionAborted(cause) ? 'failed' : 'unknown')
     })
   }
 
@@ -135,10 +135,11 @@ export class CopySession {
   }
 }
 
-export function serverError(name: string, cause: unknown): DureError {
+export function serverError(name: string, cause: unknown, outcome: Outcome = 'failed'): DureError {
   if (cause instanceof DureError) return cause
   const { message, code } = cause as NodeJS.ErrnoException
   return new DureError(isUserError(cause) ? 'invalid' : 'unavailable', `${name}: ${message || code}`, {
     cause,
+    outcome,
   })
 }

@@ -57,7 +57,7 @@ export async function readFeedPage(
       ) as next
     ) as change on bytes - size < ${PAGE_BYTES} where ${hasSeenCommits} order by commit, ordinal`
   const values = [start.commit, start.ordinal, firstCommits, bounds]
-  const rows = await connections.queryVerified(call, { text, values })
+  const rows = await connections.queryState(call, { text, values })
   const state = rows[0]!
   const [commits, compacted] = [Number(state.commits), Number(state.compacted)]
   connections.seenCommits.saw(commits)

@@ -37,7 +37,7 @@ export async function* readRange(
   const valueBytesMax = Math.min(options.valueBytesMax ?? limits.valueBytesMax, limits.valueBytesMax)
   const isShort = limit !== undefined && limit <= pageSize
   const readFirst = <Rows>(read: (call: Call) => Promise<Rows>): Promise<Rows> =>
-    calls.run(options, (call) => expiry.beforeRead(call).then(() => read(call)))
+    calls.run(options, (call) => expiry.beforeRead(call, tx !== undefined).then(() => read(call)))
   if (isShort && limit <= SHORT_RANGE_ROWS_MAX && tx === undefined && !withExpiry) {
     const range = { from, to, limit, reverse, valueBytesMax, isStrong: options.consistency !== 'eventual' }
     for (const row of await readFirst((call) => shortRanges.read(call, range))) {

@@ -1,5 +1,7 @@
 // Fragments of the commit function. They run under its lock and use its variables `first_commit`, `at_commit` and `now_at`.
 
+import { drainedSql } from './staging.ts'
+
 /** Maximum number of rows that one commit removes from one table, so that a backlog never holds the lock for long. */
 export const REMOVED_ROWS_MAX = 5_000
 /** A client that finds its rows of an older round removed resends its batch. */
@@ -50,6 +52,9 @@ export const cleanUpSql = (schema: string): string => {
       ${remove('answer', 'due < now_at')}
       ${remove('client', "at < now_at - interval '1 day'")}
       ${remove('last_batch', "at < now_at - interval '1 day'")}
+      ${remove('token', `id < (select max(id) from ${schema}.token)`)}
+      -- A row can fall below the watermark if its id was taken just as the sequence was reset.
+      if exists (select from ${schema}.staged where id <= ${drainedSql(schema)}) then delete from ${schema}.drained; end if;
       -- The batches and replies of clients that died while they waited.
       ${remove('inbox', `round < ${oldRound}`)}
       ${remove('reply', `round < ${oldRound}`)}

@@ -19,7 +19,7 @@ const lockKey = (name: string): string => `hashtextextended('dure ${name}', 0)`
  * Returns an SQL expression for the schema's revision, which is stored as the comment of the function `commit`. It is 0
  * if the schema is missing, and 1 if the function has no comment.
  */
-const revisionSql = (name: string): string => `case when to_regclass('"${name}".state') is null then 0
+export const revisionSql = (name: string): string => `case when to_regclass('"${name}".state') is null then 0
   else coalesce(obj_description(to_regprocedure('"${name}".commit(uuid, bigint, jsonb)'), 'pg_proc'), '1')::int end`
 
 /**

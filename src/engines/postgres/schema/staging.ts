@@ -21,6 +21,10 @@ export const DATA_ERRORS = 'data_exception or integrity_constraint_violation or 
 export const drainedSql = (schema: string): string =>
   `coalesce((select id from ${schema}.drained order by xid desc limit 1), 0)`
 
+/** The id of a new row of `staged`. It is above the watermark even if the sequence was reset. */
+export const nextStagedIdSql = (schema: string): string =>
+  `${schema}.next_above('${schema}.staged_id_seq', (select next_id from ${schema}.drained order by xid desc limit 1))`
+
 /** The tables and functions that let an application's transaction write without the store's lock; see DESIGN.md. */
 export const stagingSql = (schema: string): string => `
 -- Requests that the next holder of the lock applies. keys has the keys that they write, and the prefixes of their appends.
@@ -45,12 +49,18 @@ create unlogged table if not exists ${schema}.drained (xid xid8 primary key, id 
 -- The caller holds the lock.
 create or replace function ${schema}.advance_drained() returns void language plpgsql ${PLAN_SETTINGS} as $function$
 declare
-  last_id constant bigint := pg_sequence_last_value('${schema}.staged_id_seq');
+  last_id constant bigint := coalesce(pg_sequence_last_value('${schema}.staged_id_seq'), 0);
   mark ${schema}.drained;
 begin
   -- This transaction's id must be assigned after last_id was read.
-  if last_id is null or pg_current_xact_id_if_assigned() is not null or ${isStaleSnapshotPossibleSql} then return; end if;
+  if pg_current_xact_id_if_assigned() is not null or ${isStaleSnapshotPossibleSql} then return; end if;
   select * into mark from ${schema}.drained order by xid desc limit 1;
+  if last_id < mark.next_id then
+    -- The sequence was reset. It is moved ahead first, because new rows would no longer find the mark.
+    perform ${schema}.next_above('${schema}.staged_id_seq', mark.next_id);
+    delete from ${schema}.drained;
+    return;
+  end if;
   if last_id <= coalesce(mark.id, 0) + ${UNDRAINED_IDS_MAX} or mark.xid >= pg_snapshot_xmin(pg_current_snapshot()) then return; end if;
   insert into ${schema}.drained values (
     pg_current_xact_id(), least(coalesce(mark.next_id, 0), (select min(id) - 1 from ${schema}.staged where id > mark.id)), last_id);
@@ -67,7 +77,8 @@ begin
       return;
     end if;
   end if;
-  insert into ${schema}.lease (ttl, due) values ('0', clock_timestamp());
+  -- After a reset of the sequence, the id may be taken.
+  insert into ${schema}.lease (ttl, due) values ('0', clock_timestamp()) on conflict do nothing;
 end
 $function$;
 
@@ -89,8 +100,8 @@ begin
     insert into ${schema}.fence (request, wait_ms) values (fence_request, lock_wait_ms);
   end if;
   if new_requests <> '[]' then
-    insert into ${schema}.staged (cost, keys, requests)
-      select count(*) + pg_column_size(new_requests) / 4096, array_agg(decode(operation->>'key', 'base64')), new_requests
+    insert into ${schema}.staged (id, cost, keys, requests) overriding system value
+      select ${nextStagedIdSql(schema)}, count(*) + pg_column_size(new_requests) / 4096, array_agg(decode(operation->>'key', 'base64')), new_requests
       from jsonb_array_elements(new_requests) as request, jsonb_array_elements(request->'operations') as operation;
     perform ${schema}.request_drain();
   end if;

@@ -90,6 +90,17 @@ do $tables$ declare target regclass; begin
   loop
     execute format('alter table %s replica identity full', target);
   end loop;
+  -- Some migration services replicate updates and deletes only by a primary key. Dure itself does not need these two,
+  -- so an open transaction that has used the tables does not hold up the upgrade.
+  if (select count(*) from pg_index where indrelid in ('${schema}.state'::regclass, '${schema}.moment'::regclass) and indisprimary) = 0 then
+    begin
+      drop index ${schema}.state_commits;
+      alter table ${schema}.state add constraint state_commits primary key (commits);
+      alter table ${schema}.moment add primary key (commit, at);
+    exception when lock_not_available or unique_violation or invalid_table_definition or dependent_objects_still_exist then
+      raise warning 'Dure did not add primary keys to ${schema}.state and ${schema}.moment (%): apply the output of dure migrate --sql later', sqlerrm;
+    end;
+  end if;
   if (select 'fillfactor=10' = any(reloptions) from pg_class where oid = '${schema}.state'::regclass) then
     alter table ${schema}.state reset (fillfactor);
   end if;
