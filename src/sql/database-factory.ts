@@ -67,7 +67,9 @@ export class DatabaseFactory {
   create(options: DatabasesOptions): Databases {
     if (areJoinable(options)) {
       this.#decisionCleaner ??= new DecisionCleaner(this.#context)
-      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#decisionCleaner)
+      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#decisionCleaner, () =>
+        this.sessions.recordUnroutedWrite(),
+      )
     }
     if (isMariadb(options)) {
       const dependencies = this.#dependenciesFor('mysql2', 'databases on MariaDB')
@@ -100,6 +102,11 @@ export class DatabaseFactory {
         logOf(this.#context).warnOnce(
           { event: 'transaction-left-open', where: `database ${name}` },
           `database ${name}: a client was released in a transaction, which is rolled back. Statements on the pool do not join it: run a transaction on one client, and end it before release`,
+        ),
+      onPinnedRead: (name) =>
+        logOf(this.#context).warnOnce(
+          { event: 'reads-pinned-to-primary', where: `database ${name}` },
+          `database ${name}: a client began with a "set" statement, so the primary serves its reads. A hook such as Kysely's onCreateConnection does this at every checkout, and the replicas then serve nothing. Configure connections with pool.options on PostgreSQL, or in the pool's "connection" event on MariaDB and MySQL`,
         ),
       store: this.#context.store,
       warnOnce: (fields, message) => logOf(this.#context).warnOnce(fields, message),

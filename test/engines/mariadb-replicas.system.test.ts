@@ -1,7 +1,9 @@
 import { once } from 'node:events'
+import { CompiledQuery, Kysely, MysqlDialect, type MysqlDialectConfig, sql } from 'kysely'
 import type { Pool, RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
@@ -11,6 +13,7 @@ import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { SqlSession } from '../../src/sql/replicas/sql-sessions.ts'
 import { requireMariadb } from './mariadb-server.ts'
 import { libraries, sessionResets } from './mysql2-clients.ts'
+import { newDure } from './shards/shard-servers.ts'
 import { onMariadb } from './statements.ts'
 import { TcpDoor } from './tcp-door.ts'
 
@@ -51,6 +54,30 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
       expect(reads[0]).toBeLessThan(50)
     },
   )
+
+  test("Kysely's connection hook is reported, and the pool's event configures replicas too", async () => {
+    const [primary, ...replicas] = servers.urls as [string, ...string[]]
+    const logger = recordingLogger()
+    await using logged = newDure({ logger })
+    const setting = "set time_zone = '+09:00'"
+    const zoneOf = async (config: MysqlDialectConfig) => {
+      const kysely = new Kysely({ dialect: new MysqlDialect(config) })
+      return (await sql`select timediff(now(), utc_timestamp()) as zone`.execute(kysely)).rows
+    }
+    await using db = logged.databases({ kind: 'mariadb', primary, replicas })
+    db.pool.on('connection', (connection) => connection.query(setting))
+    await vi.waitFor(async () => {
+      expect(await zoneOf({ pool: db.pool })).toEqual([{ zone: '09:00:00' }])
+      expect((await db.status()).some(({ role, reads }) => role === 'replica' && reads > 0)).toBe(true)
+    }, 30_000)
+    expect(logger.events()).not.toContain('reads-pinned-to-primary')
+    await zoneOf({
+      pool: db.pool,
+      onCreateConnection: async (connection) =>
+        void (await connection.executeQuery(CompiledQuery.raw(setting))),
+    })
+    expect(logger.events()).toContain('reads-pinned-to-primary')
+  })
 
   /** Holds back replication, so that a stale read cannot go unnoticed by chance. */
   const whileReplicasStand = async (run: () => Promise<void>) => {

@@ -72,6 +72,42 @@ describe.runIf(requireMariadb())(
       expect(await pendingCount()).toBe(0)
     })
 
+    test('an insert returns its insertId, and a cast keeps arithmetic exact', async () => {
+      await bank.query(
+        'create table ledger (id int auto_increment primary key, won bigint) auto_increment = 7',
+      )
+      await using dure = await open({ engine: engine() })
+      await using both = joined(dure)
+      const { insertId } = await both.transact(async ({ bank }) => {
+        const inserted = await bank.query('insert into ledger (won) values (9007199254740993)')
+        await bank.query('update ledger set won = won + cast(? as signed)', [2])
+        return inserted
+      })
+      expect(insertId).toBe(7)
+      expect(await rowsOf('select concat(won) as won from ledger')).toEqual([{ won: '9007199254740995' }])
+    })
+
+    test('a replicated pool sees a commit that was made through a URL', async () => {
+      await using dure = await open({ engine: engine() })
+      const replicated = () =>
+        dure.databases({ kind: 'mariadb', primary: bankUrl(), replicas: [servers.urls[1]!] })
+      await using used = replicated()
+      await using unused = replicated()
+      await using both = joined(dure)
+      const read = async ({ pool }: typeof used) =>
+        (await pool.promise().query("select id from payments where id = 'seen'"))[0]
+      await expect
+        .poll(() => read(used).then(async () => (await used.status())[1]!.reads), { timeout: 30_000 })
+        .toBeGreaterThan(0)
+      await servers.query('2', 'stop slave sql_thread')
+      try {
+        await pay(both, 'seen')
+        for (const db of [used, unused, used, unused]) expect(await read(db)).toHaveLength(1)
+      } finally {
+        await servers.query('2', 'start slave sql_thread')
+      }
+    })
+
     test('an array is refused as a list, and accepted as JSON', async () => {
       await using dure = await open({ engine: engine() })
       await using both = joined(dure)

@@ -4,6 +4,8 @@ import type { SqlTransaction } from '../key-value/sql-transaction.ts'
 export interface JoinableDatabase {
   /** The database's two-phase commit operations. */
   readonly branches: SqlBranches
+  /** Whether it uses a pool of `dure.databases`, which records commits for read-your-writes. */
+  readonly isRouted?: boolean
   close(): Promise<void>
 }
 

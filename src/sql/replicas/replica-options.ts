@@ -31,6 +31,8 @@ export interface DatabaseDependencies {
   readonly reporter: () => StatusListener
   /** Called when a client is released in a transaction, which is then rolled back. */
   readonly onOpenTransaction?: (database: string) => void
+  /** Called when a read goes to the primary because its client began with a session setting. */
+  readonly onPinnedRead?: (database: string) => void
 }
 
 export const limitsFrom = (

@@ -23,22 +23,40 @@ export abstract class ReplicatedServers<
 > extends MonitoredServers<Client, Server> {
   /** Reports that a client was released in a transaction. */
   readonly reportOpenTransaction: () => void
+  /** Reports that a read went to the primary because its client began with a session setting. */
+  readonly reportPinnedRead: () => void
   readonly #limits: Limits
   readonly #sessions: SqlSessions
   /**
    * The read-your-writes session for code that runs outside any request, so that such code sees this process's writes.
    */
   readonly #processSession = new SqlSession()
+  /** The sessions that made an unrouted write while the primary was unknown. */
+  readonly #unrecorded = new WeakSet<SqlSession>()
   #fullPoll: Promise<void> | undefined
   #roundRobin = 0
   #floor = NO_POSITION
 
   constructor(all: readonly Server[], dependencies: ServersDependencies) {
     super(all, dependencies)
-    const { sessions, limits, onOpenTransaction } = dependencies
+    const { sessions, limits, onOpenTransaction, onPinnedRead } = dependencies
     this.#sessions = sessions
     this.#limits = limits
     this.reportOpenTransaction = () => onOpenTransaction?.(all[0]!.name)
+    this.reportPinnedRead = () => all.length > 1 && onPinnedRead?.(all[0]!.name)
+    if (all.length > 1) sessions.databases.add(this)
+  }
+
+  override close(): Promise<void> {
+    this.#sessions.databases.delete(this)
+    return super.close()
+  }
+
+  /** Sends the session's next read to the primary, because it may have written on a connection of another pool. */
+  recordUnroutedWrite(): void {
+    const system = this.table.primaryReport?.system
+    if (system === undefined) this.#unrecorded.add(this.session)
+    else this.session.markInDoubt(system)
   }
 
   /** Whether an error leaves the connection unusable. */
@@ -113,8 +131,11 @@ export abstract class ReplicatedServers<
       const hasWritten = this.all.some((_, index) =>
         session.position(this.table.reportOf(index)?.system ?? ''),
       )
-      return hasWritten || this.#floor !== NO_POSITION ? 'primary' : undefined
+      return hasWritten || this.#unrecorded.has(session) || this.#floor !== NO_POSITION
+        ? 'primary'
+        : undefined
     }
+    if (this.#unrecorded.delete(session)) session.markInDoubt(primary.system)
     const written = session.position(primary.system, primary.instance)
     const { epoch } = primary.position
     // After a failover, only the new primary knows which of the session's writes survived.

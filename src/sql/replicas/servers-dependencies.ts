@@ -20,4 +20,5 @@ export interface ServersDependencies {
   /** Called with the status of the servers after each poll. */
   readonly onStatus: StatusListener
   readonly onOpenTransaction: ((database: string) => void) | undefined
+  readonly onPinnedRead: ((database: string) => void) | undefined
 }

@@ -140,6 +140,14 @@ export class SqlSessions {
   readonly #barriers = new Map<number, object>()
   #keptMs = KEPT_MS_MIN
 
+  /** The databases with replicas that are open. */
+  readonly databases = new Set<{ recordUnroutedWrite(): void }>()
+
+  /** Records a commit on a connection that no routed pool owns. Any database may have received it, under any address. */
+  recordUnroutedWrite(): void {
+    for (const database of this.databases) database.recordUnroutedWrite()
+  }
+
   get current(): SqlSession | undefined {
     return this.#current.getStore()
   }

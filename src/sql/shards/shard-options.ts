@@ -8,7 +8,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 export interface MergeOptions {
   /**
    * Result columns with their directions, such as `'created_at desc, id'`. Each shard must return its rows in this
-   * order.
+   * order. A column may also be spelled in camelCase, if a library renames it so.
    */
   readonly orderBy?: string
   readonly limit?: number

@@ -68,6 +68,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   readonly #cleaner: DecisionCleaner
   readonly #coordinator: Coordinator
   readonly #where: string
+  /** Keeps read-your-writes for commits that no pool of `dure.databases` has seen. */
+  readonly #onUnroutedCommit: () => void
   /** Reports failures of store writes that are retried or that no caller waits for. */
   readonly #writes: BackgroundTask
   readonly #recovery: AsyncDisposable
@@ -79,7 +81,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     session: ClaimSession,
     databases: Readonly<Record<Name, JoinableDatabase>>,
     cleaner: DecisionCleaner,
+    onUnroutedCommit: () => void = () => {},
   ) {
+    this.#onUnroutedCommit = onUnroutedCommit
     this.#cleaner = cleaner
     this.#coordinator = new Coordinator(context, session)
     this.#context = context
@@ -175,6 +179,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         }
       }),
     )
+    if (action === 'commit' && [...this.#databases.values()].some(({ isRouted }) => !isRouted))
+      this.#onUnroutedCommit()
     for (const result of results) if (result instanceof DureError) throw result
     return !results.includes(false)
   }

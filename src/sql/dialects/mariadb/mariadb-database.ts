@@ -6,6 +6,7 @@ import type { Pool as CallbackPool } from 'mysql2'
 /** @ts-ignore: as above */
 import type { Pool } from 'mysql2/promise'
 import { checkPasswordIsEscaped } from '../../../drivers/check-url.ts'
+import { routedAddresses } from '../../../drivers/routed-addresses.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { JoinableDatabase } from '../../../ports/sql/sql-database.ts'
@@ -40,6 +41,7 @@ export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDataba
   }
   return {
     branches: xaBranches(pool, isPool),
+    isRouted: isPool && routedAddresses.has((urlOrPool as Pool).pool ?? urlOrPool),
     async close() {
       // Close the pool only if Dure created it. The caller closes a pool that it passed in.
       if (!isPool) await (await opened)?.end()

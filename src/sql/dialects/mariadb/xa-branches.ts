@@ -137,7 +137,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
           await runSql(connection, `xa ${decision} '${id}'`)
         } catch (error) {
           if (codeOf(error) === ONLY_READ) return
-          if (codeOf(error) !== NOT_KNOWN) throw error
+          if (codeOf(error) !== NOT_KNOWN) rethrowTranslated(error, 'unknown')
           if (!(await idsOn(connection)).includes(id)) return check?.onMissing('unconfirmed')
           const message = `MariaDB: the connection that prepared ${id} is still open`
           throw new DureError('unavailable', message, { retryable: true })
@@ -262,7 +262,11 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
     })
     return Array.isArray(result)
       ? { rows: result, rowCount: result.length }
-      : { rows: [], rowCount: result.affectedRows }
+      : {
+          rows: [],
+          rowCount: result.affectedRows,
+          ...(result.insertId !== 0 && { insertId: result.insertId }),
+        }
   },
 })
 

@@ -5,9 +5,11 @@ import type { Pool } from 'pg'
 import { checkPasswordIsEscaped } from '../../../drivers/check-url.ts'
 import { addressOf } from '../../../drivers/postgres/address-of.ts'
 import { checkOut } from '../../../drivers/postgres/check-out.ts'
-import { isTransientServerError } from '../../../drivers/postgres/server-errors.ts'
+import { isTransactionAborted, isTransientServerError } from '../../../drivers/postgres/server-errors.ts'
 import { urlPool } from '../../../drivers/postgres/url-pool.ts'
+import { routedAddresses } from '../../../drivers/routed-addresses.ts'
 import { driverError } from '../../../foundation/driver-error.ts'
+import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -42,7 +44,12 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     opened ??= isPool ? Promise.resolve(urlOrPool as Pool) : openPool(urlOrPool as string)
     return opened
   }
-  const { releaseAll, ...branches } = preparedBranches(pool, () => addressOf(urlOrPool), rethrowTranslated)
+  const { releaseAll, ...branches } = preparedBranches(
+    pool,
+    () => addressOf(urlOrPool),
+    rethrowTranslated,
+    rethrowAfterCommit,
+  )
   return {
     kind: 'postgres',
     async transaction(run) {
@@ -56,7 +63,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
         isOpen = false
         guarded.check()
         // After a statement has failed, PostgreSQL answers a commit with a rollback and without an error.
-        if ((await client.query('commit')).command === 'ROLLBACK') {
+        if ((await client.query('commit').catch(rethrowAfterCommit)).command === 'ROLLBACK') {
           throw new DureError(
             'invalid',
             'PostgreSQL rolled the transaction back, because a statement failed and its error was caught: rethrow it, or use a savepoint',
@@ -76,6 +83,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
       }
     },
     branches,
+    isRouted: isPool && routedAddresses.has(urlOrPool as Pool),
     async close() {
       releaseAll()
       // Close the pool only if Dure created it. The caller closes a pool that it passed in.
@@ -89,6 +97,13 @@ async function openPool(url: string): Promise<Pool> {
     throw driverError('pg', cause, 'databases on PostgreSQL need the package pg: npm install pg')
   })
   return urlPool(pg, url, { max: 4, connectionTimeoutMillis: CONNECT_MS }, CONNECT_MS).pool
+}
+
+/** Rethrows the error of a statement that ends a transaction, which may have succeeded nevertheless. */
+function rethrowAfterCommit(error: unknown): never {
+  if (isTransactionAborted(error)) rethrowTranslated(error)
+  const message = `PostgreSQL did not confirm the end of the transaction: ${messageOf(error)}`
+  throw new DureError('unavailable', message, { outcome: 'unknown', retryable: true, cause: error })
 }
 
 function rethrowTranslated(error: unknown): never {

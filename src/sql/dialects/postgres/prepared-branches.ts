@@ -40,6 +40,7 @@ export function preparedBranches(
   pool: () => Promise<Pool>,
   address: () => string,
   refused: (error: unknown) => never,
+  unfinished: (error: unknown) => never,
 ): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'releaseAll'> {
   // Keeps the connection that prepared each transaction. All other connections of the pool may be waiting for that
   // transaction's locks, leaving none to commit it or roll it back.
@@ -101,7 +102,7 @@ export function preparedBranches(
         if (isFinished) return
       }
       await ask(query).catch(async (error: { code?: string }) => {
-        if (error.code !== NOT_PREPARED) refused(error)
+        if (error.code !== NOT_PREPARED) unfinished(error)
         const missing = check && (await whyMissing(check.receipt))
         if (missing !== undefined) check?.onMissing(missing)
       })

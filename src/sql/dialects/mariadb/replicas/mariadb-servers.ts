@@ -24,7 +24,7 @@ const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SH
 const PERMANENT_CODES = /^(ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)|unsupported$)/
 
 /** Matches a statement that changes the session's settings. Two-phase commit restores its own from a user variable. */
-const SESSION_SETTING = /(^|;|\*\/)\s*(use\s|set\s+(?!\s|transaction\b|statement\b|@\w|[^;]*@dure_))/i
+export const SESSION_SETTING = /(^|;|\*\/)\s*(use\s|set\s+(?!\s|transaction\b|statement\b|@\w|[^;]*@dure_))/i
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
   readonly dialect = this.all[0]!.dialect

@@ -66,6 +66,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
       loadDriver,
       reporter,
       onOpenTransaction,
+      onPinnedRead,
       shard,
     }: DatabaseDependencies & { readonly shard?: string },
   ) {
@@ -97,6 +98,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
       sessions,
       onStatus: reporter(),
       onOpenTransaction,
+      onPinnedRead,
       limits,
     })
     this.pool = routedPool(driver, this.#servers, 'by-statement', pool)

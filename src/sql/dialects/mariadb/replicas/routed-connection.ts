@@ -4,7 +4,7 @@ import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import { CheckedOutConnection, releasedError } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
-import { isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
+import { isReadOnly, type MariadbServers, mayCall, SESSION_SETTING } from './mariadb-servers.ts'
 import { type Diagnostic, diagnosticOf, refuseDiagnostic } from './previous-statement.ts'
 import { headerOf, rowsOf, type Statement, type StatementResult, send } from './statement.ts'
 
@@ -44,6 +44,8 @@ export class RoutedConnection extends CheckedOutConnection {
   readonly #queue = new StatementQueue()
   #isDestroyed = false
   #isReleased = false
+  /** Whether the connection is held only because of session settings. */
+  #isHeldBySetting = false
   /** The server's status flags after the latest statement that reported them. */
   #status = AUTOCOMMIT
   /** Whether the transaction may have begun or ended unseen, in a stream or with an error, which carries no status. */
@@ -108,6 +110,11 @@ export class RoutedConnection extends CheckedOutConnection {
     }
     if (this.#route === 'replica') return send((await this.#hold()).client, statement)
     const isFirst = this.#holding === undefined
+    if (this.#route === 'by-statement' && (isFirst || this.#isHeldBySetting)) {
+      if (!isFirst && !this.#isOpen && this.#servers.onlyReads(statement.text))
+        this.#servers.reportPinnedRead()
+      this.#isHeldBySetting = SESSION_SETTING.test(statement.text)
+    }
     // A server can become read-only between two commits of one query, so check before it instead of retrying it.
     const isRepeatable = isFirst && !MAY_COMMIT_PART.test(statement.text)
     if (isFirst && !isRepeatable) await this.#leaveIfDemoted()

@@ -8,6 +8,7 @@ import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable, type GroupAliases } from '../../../shards/mergeable.ts'
+import { withColumnNames } from '../../../shards/renamed-columns.ts'
 import { refuseShadowed } from '../../../shards/shadowed-aliases.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
@@ -161,10 +162,12 @@ export class ShardedMariadb implements AsyncDisposable {
   ): Promise<Row[]>
   async search(
     run: (pool: Pool, shard: string) => PromiseLike<object>,
-    options: MergeOptions = {},
+    given: MergeOptions = {},
   ): Promise<object[]> {
-    checkMergeOptions(options)
-    const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
+    checkMergeOptions(given)
+    const found = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
+    const { tables } = found
+    const { asked, options, restore } = withColumnNames(found.asked, given)
     const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar)
     await this.#sources.check({ asked, plans, combine: options.combine, tables, aggregates: AGGREGATES })
     for (let i = 0; i < plans.length; i++) {
@@ -173,7 +176,7 @@ export class ShardedMariadb implements AsyncDisposable {
         await this.#refuseShadowed(asked[i]!.shard, grouped)
     }
     checkValues(asked, options, plans)
-    return mergeRows(asked, options, plans[0]!, mariadbValues)
+    return mergeRows(asked, options, plans[0]!, mariadbValues).map(restore)
   }
 
   /** Calls `run` for each shard in sequence, for example to migrate its schema. */

@@ -27,7 +27,7 @@ const NOT_PREPARED = '26000'
 const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
 
 /** Matches statements that change a setting for the whole session rather than for one transaction. */
-const SESSION_SETTING =
+export const SESSION_SETTING =
   /(^|;)\s*set\s+(?!local\b|transaction\b|constraints\b)|\bset_config\s*\([^;]*?,\s*false\s*\)/i
 
 /** Thrown when the rows that a statement refers to have moved to another shard. */

@@ -53,7 +53,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
 
   constructor(
     options: ReplicatedDatabaseOptions,
-    { sessions, loadDriver, reporter, onOpenTransaction }: DatabaseDependencies,
+    { sessions, loadDriver, reporter, onOpenTransaction, onPinnedRead }: DatabaseDependencies,
   ) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
@@ -73,6 +73,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
       sessions,
       onStatus: reporter(),
       onOpenTransaction,
+      onPinnedRead,
       limits,
     })
     this.pool = routedPool(driver, this.#servers, 'by-statement')

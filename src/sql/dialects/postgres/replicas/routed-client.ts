@@ -4,7 +4,14 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
 import { type OwnershipCheck, readWithOwnershipCheck } from './ownership-check.ts'
-import { hasRow, isBroken, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
+import {
+  hasRow,
+  isBroken,
+  type PostgresServers,
+  positionSql,
+  READ_ONLY,
+  SESSION_SETTING,
+} from './postgres-servers.ts'
 import { isSimple, promiseOrCallback, readArguments, type Statement, send, withText } from './statement.ts'
 import { isEnding, mayCommitPart, partsOf, type QueryPart, type StatementKind } from './statement-kind.ts'
 import { isStream, type Stream, watchClose } from './stream.ts'
@@ -29,6 +36,8 @@ export type Route = 'by-statement' | 'primary' | 'replica'
  */
 export class RoutedClient extends EventEmitter {
   #servers: PostgresServers
+  /** Whether the connection is held only because of session settings. */
+  #isHeldBySetting = false
   readonly #route: Route
   readonly #ownership: OwnershipCheck | undefined
   /**
@@ -128,6 +137,10 @@ export class RoutedClient extends EventEmitter {
     const isFree = this.#holding === undefined && this.#route === 'by-statement' && !this.#enterError
     if (isFree && this.#servers.classifier.isReadOnly(statement.text)) return this.#read(statement)
     if (this.#route === 'replica') return send((await this.#hold()).client, statement)
+    if (isFree || this.#isHeldBySetting) {
+      if (!isFree && this.#servers.classifier.isReadOnly(statement.text)) this.#servers.reportPinnedRead()
+      this.#isHeldBySetting = SESSION_SETTING.test(statement.text)
+    }
     if (this.#ownership !== undefined) return this.#runWithOwnershipCheck(this.#ownership, statement)
     const isFirst = this.#holding === undefined
     try {

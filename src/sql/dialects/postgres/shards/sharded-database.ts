@@ -9,6 +9,7 @@ import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable } from '../../../shards/mergeable.ts'
+import { withColumnNames } from '../../../shards/renamed-columns.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
@@ -149,10 +150,12 @@ export class ShardedDatabase implements AsyncDisposable {
    */
   async search<Row extends object>(
     run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
-    options: MergeOptions = {},
+    given: MergeOptions = {},
   ): Promise<Row[]> {
-    checkMergeOptions(options)
-    const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
+    checkMergeOptions(given)
+    const found = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
+    const { tables } = found
+    const { asked, options, restore } = withColumnNames(found.asked, given)
     const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
     const plans = checkMergeable(asked, options, aggregates, postgresGrammar)
     const { combine } = options
@@ -171,7 +174,7 @@ export class ShardedDatabase implements AsyncDisposable {
     }
     if (combine !== undefined)
       await checkJsonGroups(asked, combine, (shard) => this.#databases.get(shard)!.pool)
-    return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]
+    return mergeRows(asked, options, plans[0]!, postgresValues).map(restore) as Row[]
   }
 
   /** Calls `run` for each shard in sequence, for example to migrate its schema. */
