@@ -12,6 +12,7 @@ import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
+import { sagaEdits } from './saga-edits/application.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
@@ -38,6 +39,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { projections },
   { cache },
   { blobs },
+  { sagaEdits },
 ]
 const MILLION = 1_000_000
 
