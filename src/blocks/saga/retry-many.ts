@@ -48,7 +48,7 @@ export async function retryMany(
   for await (const { id } of listSagas(context, saga, { state, key, ...call })) {
     try {
       const isResumed = await (state === 'stuck'
-        ? retrySaga(context, saga, id, { ...call, from, acceptChanges })
+        ? retrySaga(context, saga, id, { ...call, from, acceptChanges, isBulk: true })
         : restartSaga(context, saga, id, { ...call, isBulk: true }))
       if (isResumed && ++count === limit) break
     } catch (error) {

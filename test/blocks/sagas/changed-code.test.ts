@@ -171,3 +171,59 @@ test('checkReplay finds a run whose undo the new code lacks', async () => {
   const { problems } = await define((steps) => steps.sleep('delivery', HOUR)).checkReplay()
   expect(problems).toMatchObject([{ id: 'a', step: 'pay' }])
 })
+
+test('a rollback holds a run that has taken a patched branch, before the old branch charges again', async () => {
+  const { dure, deploy } = await releases({ undoOn: [] })
+  const charges: string[] = []
+  const order =
+    (nameOf: (steps: Steps) => Promise<string>): Body =>
+    async (steps) => {
+      await steps.step(await nameOf(steps), ({ key }) => charges.push(key))
+      await steps.sleep('delivery', HOUR)
+    }
+  const patched = order(async (steps) => ((await steps.patched('new bank')) ? 'pay v2' : 'pay'))
+  const run = await (await deploy(patched)).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  await deploy(order(async () => 'pay'))
+  await dure.advance(2 * HOUR)
+  expect(await stateOf(run)).toBe('stuck')
+  await deploy(patched)
+  await dure.advance(5 * MINUTE)
+  expect([await stateOf(run), charges]).toEqual(['done', ['order/a/pay v2']])
+})
+
+test('a rollback frees a run whose added step has an undo and failed with a business error', async () => {
+  class SoldOut extends Error {}
+  const { dure, deploy } = await releases({ undoOn: [SoldOut] })
+  const order =
+    (isNew: boolean): Body =>
+    async (steps) => {
+      if (isNew) await steps.step('reserve', () => Promise.reject(new SoldOut()), { undo() {} })
+      await steps.sleep('delivery', HOUR)
+    }
+  const run = await (await deploy(order(false))).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  await deploy(order(true))
+  await dure.advance(2 * HOUR)
+  await deploy(order(false))
+  await dure.advance(5 * MINUTE)
+  expect(await stateOf(run)).toBe('done')
+})
+
+test('a retry does not let steps.patched lead a run around its failed step', async () => {
+  const { dure, deploy } = await releases({ onError: () => 'stuck' })
+  const keys = new Set<string>()
+  const order =
+    (isNew: boolean): Body =>
+    async (steps) => {
+      await steps.step('reserve', () => 1)
+      const name = isNew && (await steps.patched('new bank')) ? 'pay v2' : 'pay'
+      await steps.step(name, ({ key }) => keys.add(key) && !isNew && fail('no response'))
+    }
+  const run = await (await deploy(order(false))).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  await deploy(order(true))
+  await run.retry()
+  await dure.advance(MINUTE)
+  expect([await stateOf(run), [...keys]]).toEqual(['done', ['order/a/pay']])
+})

@@ -19,3 +19,18 @@ export async function releases(options?: SagaOptions<number>) {
 
 export const stateOf = async (run: { state(): Promise<{ state: string } | undefined> }) =>
   (await run.state())?.state
+
+/** A limit on concurrent tasks, as `p-limit` has it. */
+export function limitOf(free: number) {
+  const waiters: (() => void)[] = []
+  return async <Result>(task: () => Promise<Result>): Promise<Result> => {
+    if (free > 0) free--
+    else await new Promise<void>((resolve) => waiters.push(resolve))
+    try {
+      return await task()
+    } finally {
+      if (waiters.length > 0) waiters.shift()!()
+      else free++
+    }
+  }
+}

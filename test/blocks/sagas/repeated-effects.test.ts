@@ -43,6 +43,7 @@ test.for(['catch', 'finally'])('no plain retry passes over a refund in a %s bloc
   isBroken = false
   await dure.advance(HOUR)
   await expect(run.retry()).rejects.toThrow(/ran refund after that failure.*retry with `from`/)
+  await expect(run.skip('ship')).rejects.toThrow(/ran refund after that failure/)
   await saga.retryMany({ state: 'stuck' }).catch(() => {})
   await dure.advance(MINUTE)
   expect([await stateOf(run), balance]).toEqual(['stuck', 0])
@@ -77,4 +78,21 @@ test('a retry accepts a fix that replaces the failed step', async () => {
   await run.retry()
   await dure.advance(MINUTE)
   expect(await run.result({ waitMs: 0 })).toBe('shipped')
+})
+
+test('an operator can keep the effect of a catch block for one run, but not in bulk', async () => {
+  const { dure, deploy } = await releases({ undoOn: [] })
+  let isBroken = true
+  const saga = await deploy((steps) =>
+    steps
+      .step('ship', () => isBroken && fail('a bug'), { attempts: 1 })
+      .catch((error) => steps.step('notify', () => true).then(() => Promise.reject(error))),
+  )
+  const run = await saga.start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  isBroken = false
+  await expect(saga.retryMany({ state: 'stuck', acceptChanges: true })).rejects.toThrow('ran notify')
+  await run.retry({ acceptChanges: true })
+  await dure.advance(MINUTE)
+  expect(await stateOf(run)).toBe('done')
 })

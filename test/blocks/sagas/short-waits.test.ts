@@ -2,24 +2,9 @@ import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import type { Step, Steps } from '../../../src/entries/index.ts'
 import { fail, HOUR, MINUTE, range, start } from '../jobs/helpers.ts'
-import { stateOf } from './releases.ts'
+import { limitOf, stateOf } from './releases.ts'
 
 const failsOnce = ({ attempt }: Step): number => (attempt === 1 ? fail('429') : attempt)
-
-/** A process-wide limit, as `p-limit` has it. */
-function limitOf(free: number) {
-  const waiters: (() => void)[] = []
-  return async <Result>(task: () => Promise<Result>): Promise<Result> => {
-    if (free > 0) free--
-    else await new Promise<void>((resolve) => waiters.push(resolve))
-    try {
-      return await task()
-    } finally {
-      if (waiters.length > 0) waiters.shift()!()
-      else free++
-    }
-  }
-}
 
 test('a semaphore around a step that retries gets its permit back', async () => {
   const { dure } = await start()

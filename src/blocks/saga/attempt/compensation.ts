@@ -119,6 +119,7 @@ export async function compensateSteps(
  * replay the faulty results that come before such a step.
  */
 function withoutCode(context: BlockContext, journal: Journal, step: string): Compensation | undefined {
+  if (wasRefused(journal.steps.get(step)!)) return { run: () => {}, timeoutMs: TIMEOUT_MS }
   if (!isRewinding(journal)) return undefined
   const { child, jobs, end } = journal.steps.get(step)!
   if (child !== undefined)
@@ -127,13 +128,18 @@ function withoutCode(context: BlockContext, journal: Journal, step: string): Com
   return jobs?.hasUndo === false && haveJobsEnded ? { run: () => {}, timeoutMs: TIMEOUT_MS } : undefined
 }
 
+/** Whether a step that new code added has failed with a business error, and so had no effect. A rollback may drop its undo. */
+const wasRefused = ({ isAdded, child, jobs, end = {} }: StepRecord): boolean =>
+  isAdded === true && !child && !jobs && 'failed' in end && end.failed.listedAs !== undefined
+
 /** Finds a step that may have had an effect, and that a replay has not called with an `undo`. */
 export function findMissingCompensation(
   journal: Journal,
   compensations: ReadonlyMap<string, Compensation | undefined>,
 ): { readonly step: string; readonly reason: string } | undefined {
   const found = stepsToCompensate(journal).find(
-    ([name, { inside }]) => inside === undefined && compensations.get(name) === undefined,
+    ([name, record]) =>
+      record.inside === undefined && compensations.get(name) === undefined && !wasRefused(record),
   )
   return found && { step: found[0], reason: missingCompensation(...found) }
 }
@@ -142,4 +148,4 @@ export function findMissingCompensation(
 const missingCompensation = (name: string, { inside }: StepRecord): string =>
   inside !== undefined
     ? `the step ${name} is nested inside the step ${inside}, which is not run again, so its undo is unknown: compensate it by hand, then skip it`
-    : `this saga has begun the step ${name}, but the function no longer calls it with an undo`
+    : `this saga has begun the step ${name}, but the function no longer calls it with an undo: deploy code that does, or compensate it by hand and skip it`

@@ -72,7 +72,7 @@ const WAYS_OUT =
 
 export function describeReplayFailure({ error, step, change }: ReplayFailure): string {
   if (change !== undefined)
-    return `the function ${change} before it is back at the step ${step}, where this run had stopped: ${WAYS_OUT}`
+    return `the function ${change} before it is back at the step ${step}, where this run had stopped: ${WAYS_OUT}${change.startsWith('fails') ? '. If a step failed in an outage, retry() runs it again' : ''}`
   return step === undefined
     ? `the input cannot be read: ${errorText(error)}`
     : `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`

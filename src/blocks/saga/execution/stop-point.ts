@@ -11,10 +11,14 @@ import { type Frontier, PATCH_PREFIX, type StepRecord } from '../storage/saga-ro
 export class StopPoint {
   /** Whether an operator has accepted that the function does not get back. */
   readonly isWaived: boolean
-  readonly isStrict: boolean
+  readonly #isStrict: boolean
   readonly #steps: Journal['steps']
   /** The steps that the run was waiting for. */
   readonly #awaited: ReadonlySet<string>
+  /** The steps that were in flight beside those. */
+  readonly #beside: ReadonlySet<string>
+  /** The recorded steps and patches after the latest one that the function has called, the first last. */
+  readonly #ahead: { readonly name: string; readonly order: number }[]
   /** Steps without a record that the run was about to begin. */
   readonly #next: ReadonlySet<string>
   /** The latest step, unless the run still waits for it. New code may have removed it. */
@@ -35,12 +39,17 @@ export class StopPoint {
     const next = [...(frontier?.next ?? []), ...(interrupted === undefined ? [] : [interrupted])]
     this.#steps = steps
     this.#awaited = new Set(awaited.map(([name]) => name))
+    const beside = new Set(frontier?.beside)
+    this.#beside = new Set(own.filter(([, { order }]) => beside.has(order)).map(([name]) => name))
+    this.#ahead = own
+      .map(([name, { order }]) => ({ name, order }))
+      .sort((left, right) => right.order - left.order)
     this.#next = new Set(next.filter((name) => !steps.has(name)))
     for (const [name, { end }] of awaited) if (end === undefined) this.#uncalled.add(name)
     this.#optional = latest === undefined || this.#uncalled.has(latest[0]) ? undefined : latest[0]
     if (this.#optional !== undefined) this.#uncalled.add(this.#optional)
     this.isWaived = frontier?.isWaived === true
-    this.isStrict = frontier?.isStrict === true
+    this.#isStrict = frontier?.isStrict === true
     this.#hasContinued = this.#awaited.size + this.#next.size === 0
   }
 
@@ -54,14 +63,30 @@ export class StopPoint {
     return this.isReached && this.#hasContinued
   }
 
+  /**
+   * Whether even a plain step may not be added here. That is so where the run took a patch that this code does not know,
+   * as after a rollback: the step probably does what the patched branch has done.
+   */
+  get isStrict(): boolean {
+    return this.#isStrict || this.#ahead.at(-1)?.name.startsWith(PATCH_PREFIX) === true
+  }
+
+  /** Whether the function has yet to call a step that has begun and not succeeded. A patch must not lead it around that step. */
+  get isBeforeOpenStep(): boolean {
+    return this.#ahead.some(({ name }) => this.#beside.has(name))
+  }
+
   /** The step that the function has yet to get past. */
   get step(): string | undefined {
     return [...this.#uncalled, ...this.#awaited, ...this.#next][0]
   }
 
   called(name: string): void {
-    if (this.isPassed) return
     const record = this.#steps.get(name)
+    while (record !== undefined && !record.isAdded && (this.#ahead.at(-1)?.order ?? Infinity) <= record.order)
+      this.#ahead.pop()
+    if (this.#ahead.at(-1)?.name === name) this.#ahead.pop()
+    if (this.isPassed) return
     if (record === undefined || record.isAdded) this.#added.add(name)
     this.#uncalled.delete(name)
     if (this.#next.has(name)) this.#uncalled.delete(this.#optional!)
@@ -71,7 +96,7 @@ export class StopPoint {
   returned(name: string): void {
     if (this.isPassed) return
     const wasAdded = this.#added.delete(name)
-    const isAwaited = this.#awaited.has(name)
+    const isAwaited = this.#awaited.has(name) || this.#beside.has(name)
     // A timer that began early also ends while an added step runs, which proves nothing.
     if (isAwaited && this.#added.size === 0) this.#uncalled.delete(this.#optional!)
     this.#hasContinued ||=

@@ -29,7 +29,7 @@ export class Patches {
       const patch = this.#patches.get(name) ?? this.#open(name, call)
       const number = ++patch.calls
       const { stopPoint, isReplayOnly } = this.#scheduler
-      if (patch.first === undefined && stopPoint.isPassed && !isReplayOnly) {
+      if (patch.first === undefined && stopPoint.isPassed && !stopPoint.isBeforeOpenStep && !isReplayOnly) {
         // The record is no part of the stop point, so the call can be removed once no run needs the old code.
         const fields = { end: { result: number }, endedAt: this.#scheduler.nowMs(), isAdded: true }
         patch.first = { call: number, stored: this.#scheduler.begin(call, undefined, fields) }

@@ -29,15 +29,21 @@ export async function retrySaga(
   {
     from,
     acceptChanges,
+    isBulk,
     ...call
-  }: RunCall & { readonly from?: string | undefined; readonly acceptChanges?: boolean | undefined } = {},
+  }: RunCall & {
+    readonly from?: string | undefined
+    readonly acceptChanges?: boolean | undefined
+    readonly isBulk?: boolean
+  } = {},
 ): Promise<boolean> {
   const isRetried = await updateSaga(context, saga, id, call, async ({ run }) => {
     const update = resumed(context, run)
     if (update === undefined) return [undefined, false]
     if (from === undefined) {
       const cleanup = run.repair?.cleanup
-      if (cleanup !== undefined)
+      // Consent to a deploy, given for many runs, says nothing about the refunds of one of them.
+      if (cleanup !== undefined && (isBulk || !acceptChanges))
         refuseArgument(`the saga ${saga}/${id} was not retried`, describeCleanup(cleanup))
       if (!acceptChanges) return [update, true]
       const frontier = await waived(context, { saga, id, run }, call)

@@ -153,6 +153,8 @@ export interface Frontier {
   readonly generation: number | undefined
   /** The recorded steps that it was waiting for, by `order`. */
   readonly orders: readonly number[]
+  /** The steps that were in flight beside those when it failed, by `order`. It may continue from them, but need not call them. */
+  readonly beside?: readonly number[] | undefined
   /** The steps that it had called, and that a shutdown kept from beginning. */
   readonly next?: readonly string[] | undefined
   /** Once a step has this `order`, the run has moved on. Earlier releases do not record it. */
@@ -331,7 +333,7 @@ export const markRepaired = (saga: string, id: string): Operation => ({
 })
 
 export const describeCleanup = (steps: readonly string[]): string =>
-  `the function ran ${steps.join(', ')} after that failure, as in a catch or finally block, and a plain retry would keep what that did: retry with \`from\`, which repeats the steps from the one that you name, or cancel the run`
+  `the function ran ${steps.join(', ')} after that failure, as in a catch or finally block, and a plain retry would keep what that did: retry with \`from\`, which repeats the steps from the one that you name, or cancel the run. If those steps may stand, retry this run with acceptChanges`
 
 export const awaitsRepair = ({ stuck, repair }: RunRecord): boolean =>
   stuck?.phase === 'running' && repair !== undefined && repair.fromOrder === undefined

@@ -15,6 +15,7 @@ import { type Inbox, type Message, putInbox, readInbox, withMessage } from './in
 import { putRun } from './run-index.ts'
 import {
   awaitsRepair,
+  describeCleanup,
   enqueueSaga,
   hasFailed,
   identityOf,
@@ -267,6 +268,8 @@ export async function skipStep(
     const isUndoing = phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld)
     const isOpen = record.end === undefined || (isHeld && hasFailed(record))
     if (isUndoing ? record.undo !== 'asked' : !isOpen) return [undefined, false]
+    if (isHeld && repair?.cleanup !== undefined)
+      refuseArgument(`the step ${step} of ${saga}/${id} was not skipped`, describeCleanup(repair.cleanup))
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
     // Also set `untilMs` to now. Workers of earlier Dure versions ignore `end` on a sleep step, and sleep until

@@ -42,6 +42,8 @@ const NEXT_STEPS_MAX = 8
  */
 export class Execution implements Steps {
   readonly id: string
+  /** The steps that had not returned when the function threw. */
+  interruptedSteps: ReadonlySet<string> = new Set()
   readonly #scheduler: StepScheduler
   readonly #encodeInput: ExecutionOptions['encodeInput']
   readonly #patches: Patches
@@ -83,6 +85,7 @@ export class Execution implements Steps {
         (error) => this.#scheduler.retriesAfter(error) || this.#scheduler.inFlight.threw(error),
       )
     const outcome = this.#unlessInPast(await this.#scheduler.inFlight.outcome)
+    if (outcome.kind === 'threw') this.interruptedSteps = this.#scheduler.calls.pendingNames
     this.#scheduler.timeline.close()
     const isLive = !this.#scheduler.isReplayOnly && !this.#scheduler.isDryRun
     if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)

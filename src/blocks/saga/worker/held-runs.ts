@@ -65,7 +65,7 @@ export class HeldRuns {
           holds: undefined,
           ...retry,
         }
-    const run = { ...next, frontier: frontierOf(journal, failed), replayFailures: undefined }
+    const run = { ...next, frontier: frontierOf(journal, execution, failed), replayFailures: undefined }
     while (journal.inbox.cancel === undefined) {
       if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
       if (!isRetried) this.#report(id, reason, error, retry?.holds?.count)
@@ -106,7 +106,9 @@ export class HeldRuns {
     const firstOrder = Math.min(...failed)
     const later = execution.stepsCalledAfter(failed).filter((name) => {
       const { order = -1, inside } = journal.steps.get(name) ?? {}
-      return order > firstOrder && inside === undefined && !name.startsWith(PATCH_PREFIX)
+      // A retry does not pass over a step that it reopens or that was interrupted, such as the next one in a semaphore's queue.
+      const isOver = !failed.includes(order) && !execution.interruptedSteps.has(name)
+      return isOver && order > firstOrder && inside === undefined && !name.startsWith(PATCH_PREFIX)
     })
     if (later.length === 0) return undefined
     const names = await dryRun(this.#code, journal.withOpenSteps(failed), ({ compensations }) =>
@@ -162,9 +164,17 @@ function isFinal({ child, end = {} }: StepRecord): boolean {
 }
 
 /** If the function itself has thrown, its last steps may have been cleanup, and fixed code must not run steps before them. */
-const frontierOf = ({ run, steps }: Journal, failed: readonly number[]): Frontier => ({
-  generation: run.generation,
-  orders: failed,
-  nextOrder: nextOrderOf(steps),
-  isStrict: failed.length === 0 || undefined,
-})
+function frontierOf({ run, steps }: Journal, execution: Execution, failed: readonly number[]): Frontier {
+  const ordersOf = (names: Iterable<string>): number[] =>
+    [...names].flatMap((name) => steps.get(name)?.order ?? [])
+  // A step that began only after a failure may not be called at all if that failure does not recur.
+  const later = new Set(ordersOf(execution.stepsCalledAfter(failed)))
+  const beside = [...ordersOf(execution.interruptedSteps), ...failed.filter((order) => later.has(order))]
+  return {
+    generation: run.generation,
+    orders: failed.filter((order) => !later.has(order)),
+    beside: beside.length > 0 ? beside : undefined,
+    nextOrder: nextOrderOf(steps),
+    isStrict: failed.length === 0 || undefined,
+  }
+}

@@ -79,6 +79,7 @@ function frontierBefore({ run, steps }: Journal, failed: ReadonlySet<number>): F
   return {
     generation: run.generation,
     orders: previous,
+    beside: [...failed],
     nextOrder: nextOrderOf(steps),
     isWaived: earlier.length === 0 || undefined,
   }
