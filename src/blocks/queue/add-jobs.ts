@@ -2,6 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { keepsCommitOrder } from '../../ports/key-value/pipelining.ts'
 import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { countThatFits, withoutRepeats } from '../core/rows/commit-size.ts'
@@ -10,6 +11,8 @@ import { addDebounced } from './debounce.ts'
 import type { QueueRef } from './job-rows.ts'
 import type { NewJob } from './new-jobs.ts'
 import { findKeyOwner } from './unique-keys.ts'
+
+const COMMITS_IN_FLIGHT = 16
 
 /** The jobs that were not added, each with the id of the job that has its key. */
 export type Duplicates = ReadonlyMap<NewJob, string>
@@ -30,16 +33,30 @@ export async function addJobs(
   }
   const duplicates = new Map<NewJob, string>()
   let addedCount = 0
+  const add = async (batch: readonly NewJob[]): Promise<void> => {
+    await (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, call)
+    addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
+  }
   try {
-    for (const batch of batchesOf(jobs.filter((job) => !repeats.has(job)))) {
-      await (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, call)
-      addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
-    }
+    const batches = batchesOf(repeats.size === 0 ? jobs : jobs.filter((job) => !repeats.has(job)))
+    // A commit with comparisons may have to be repeated, and later ones would overtake it.
+    const isPipelined =
+      keepsCommitOrder(ref.context.store) && jobs.every(({ unused }) => unused === undefined)
+    if (!isPipelined) for (const batch of batches) await add(batch)
+    else while (batches.length > 0) await allEnded(batches.splice(0, COMMITS_IN_FLIGHT).map(add))
   } catch (error) {
     throw addedCount === 0 ? error : partlyAdded(error, addedCount, jobs.length)
   }
   for (const [job, first] of repeats) duplicates.set(job, duplicates.get(first) ?? first.id)
   return duplicates
+}
+
+/** Waits for all commits. If some fail, an error with an unknown outcome takes precedence. */
+async function allEnded(commits: readonly Promise<void>[]): Promise<void> {
+  const errors = (await Promise.allSettled(commits)).flatMap((each) =>
+    each.status === 'rejected' ? [each.reason] : [],
+  )
+  if (errors.length > 0) throw errors.find((error) => error?.outcome !== 'failed') ?? errors[0]
 }
 
 async function addBatch(

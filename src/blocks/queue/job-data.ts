@@ -2,7 +2,7 @@ import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import type { ValueCodec } from '../keyspace/value-codec.ts'
+import { encodeJson, type ValueCodec } from '../keyspace/value-codec.ts'
 
 /** The data of a job that has none. It is not empty, because that marks a debounced job whose data is in another row. */
 const NO_DATA = utf8(' ')
@@ -10,6 +10,10 @@ const NO_DATA = utf8(' ')
 export function encodeJobData<Data>(codec: ValueCodec<Data>, data: Data): Uint8Array | Promise<Uint8Array> {
   return data === undefined ? encodeMissing(codec) : codec.encode(data)
 }
+
+/** Like `encodeJobData`, for a queue without a schema. */
+export const encodePlainJobData = (data: unknown): Uint8Array =>
+  data === undefined ? NO_DATA : encodeJson(data)
 
 /** A schema may refuse a job without data, or fill in a default. */
 async function encodeMissing<Data>(codec: ValueCodec<Data>): Promise<Uint8Array> {

@@ -45,7 +45,7 @@ export interface Confirmation {
   readonly beforeCommit?: () => () => void
 }
 
-interface ClaimState {
+export interface ClaimState {
   readonly store: KeyValueStore
   /**
    * The keys and versions of the rows that represent the claim. The claim is held as long as these rows are unchanged.

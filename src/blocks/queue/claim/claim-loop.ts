@@ -72,7 +72,9 @@ export class ClaimLoop {
   readonly #slots: ConcurrencySlots
   readonly #resuming: BackgroundTask
   readonly #looping: Promise<void>
-  readonly #inFlight = new Set<Promise<void>>()
+  #inFlightCount = 0
+  /** Resolves when nothing is in flight, once `close` waits for that. */
+  #drained: Resolvers<void> | undefined
   /** Aborting this wakes the job claimer while it waits for the queue to change. */
   #waiting = new AbortController()
   /**
@@ -134,12 +136,12 @@ export class ClaimLoop {
     this.#slots.wake()
     await this.#looping
     await this.#claimer.close()
-    await Promise.all(this.#inFlight)
+    if (this.#inFlightCount > 0) await (this.#drained ??= withResolvers()).promise
   }
 
   /** See `IdleProbe`. The loop is idle if no job is in flight, and a full scan finds none that it could claim. */
   async ifIdle(): Promise<string | undefined> {
-    if (this.#inFlight.size > 0 || this.closing.aborted) return undefined
+    if (this.#inFlightCount > 0 || this.closing.aborted) return undefined
     this.#idleCheck ??= withResolvers()
     this.wake()
     return this.#idleCheck.promise
@@ -215,16 +217,18 @@ export class ClaimLoop {
   }
 
   /** Commits the writes that end a claim. If they free a slot of the job's key, the loop looks at that key at once. */
-  async complete(
+  complete(
     { key, version, lease, slot }: ClaimedJob,
     { operations, prepare }: Completion,
   ): Promise<WriteOutcome> {
-    const stored = await this.completer.write({ claimed: { key, version }, lease, operations, prepare })
-    if (slot !== undefined && stored === 'written') {
+    const writing = this.completer.write({ claimed: { key, version }, lease, operations, prepare })
+    if (slot === undefined) return writing
+    return writing.then((stored) => {
+      if (stored !== 'written') return stored
       for (const written of operations) if (written.kind === 'put') this.#claimer.noticeWritten(written.key)
       this.wake()
-    }
-    return stored
+      return stored
+    })
   }
 
   /**
@@ -250,8 +254,17 @@ export class ClaimLoop {
   #track(work: Promise<void>): void {
     this.#startedCount++
     this.#endIdleCheck(this.#idleCheck, false)
-    this.#inFlight.add(work)
-    void work.finally(() => this.#inFlight.delete(work))
+    this.#inFlightCount++
+    work.then(this.#onEnded, this.#onFailed)
+  }
+
+  readonly #onEnded = (): void => {
+    if (--this.#inFlightCount === 0) this.#drained?.resolve()
+  }
+
+  readonly #onFailed = (error: unknown): never => {
+    this.#onEnded()
+    throw error
   }
 
   /**

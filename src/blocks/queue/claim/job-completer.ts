@@ -1,4 +1,3 @@
-import { text } from '../../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { BackgroundTask, type TaskOptions } from '../../core/background-task.ts'
@@ -29,7 +28,7 @@ interface Pending extends Omit<Completion, 'report'> {
    * A comparison that holds while this worker's claim on the job is valid. Absent when only the result is stored, for a
    * job that `tx.confirm` has already completed.
    */
-  readonly claimed?: Comparison
+  readonly claimed?: Comparison | undefined
   readonly lease: Lease
   readonly resolve: (outcome: WriteOutcome) => void
   mayBeWritten: boolean
@@ -51,9 +50,14 @@ export class JobCompleter {
   }
 
   /** Resolves when the outcome is stored, or when the claim is lost and another process will complete the job. */
-  write(completion: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
+  write({
+    claimed,
+    lease,
+    operations,
+    prepare,
+  }: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
     return new Promise((resolve) => {
-      this.#pending.push({ ...completion, resolve, mayBeWritten: false })
+      this.#pending.push({ claimed, lease, operations, prepare, resolve, mayBeWritten: false })
       if (!this.#isWriting) void this.#writeAll()
     })
   }
@@ -75,7 +79,7 @@ export class JobCompleter {
     await afterMicrotasks(this.#context.runtime)
     while (this.#pending.length > 0) {
       const commits: Promise<readonly Pending[]>[] = []
-      const written = new Set<string>()
+      const written = new Set<number>()
       for (let batch = this.#nextBatch(written); batch.length > 0; batch = this.#nextBatch(written)) {
         if (commits.push(this.#commit(batch)) === COMMITS_IN_FLIGHT_MAX) break
       }
@@ -86,16 +90,20 @@ export class JobCompleter {
   }
 
   /**
-   * Takes the next batch of completions. `written` holds the keys of the other batches that are sent at the same time.
+   * Takes the next batch of completions. `written` holds the hashes of the keys of the other batches that are sent at the
+   * same time. A collision only ends a batch early.
    */
-  #nextBatch(written: Set<string>): Pending[] {
+  #nextBatch(written: Set<number>): Pending[] {
     const fitting = this.#pending.slice(0, countThatFits(this.#pending))
     // End the batch at the first repeated key, because a commit may write each key only once. Keys repeat if this
     // worker claims a job again while its previous outcome is still queued here, which can happen after a lost claim or
     // a lost commit response.
-    const firstRepeat = fitting.findIndex(({ operations }) =>
-      operations.some(({ key }) => written.size === written.add(text(key)).size),
-    )
+    const firstRepeat = fitting.findIndex(({ operations }) => {
+      const hashes = operations.map(hashOfKey)
+      if (hashes.some((hash) => written.has(hash))) return true
+      for (const hash of hashes) written.add(hash)
+      return false
+    })
     return this.#pending.splice(0, firstRepeat === -1 ? fitting.length : firstRepeat)
   }
 
@@ -105,7 +113,8 @@ export class JobCompleter {
       if (batch.some(({ prepare }) => prepare)) await Promise.all(batch.map(({ prepare }) => prepare?.()))
       const fenced = batch.filter(({ claimed }) => claimed !== undefined)
       const comparisons = fenced.map(({ claimed }) => claimed!)
-      const operations = batch.flatMap((completion) => completion.operations)
+      const operations: Operation[] = []
+      for (const completion of batch) operations.push(...completion.operations)
       const result = await this.#context.store.commit({ comparisons, operations })
       this.#task.succeeded()
       if (result.committed) {
@@ -128,6 +137,13 @@ export class JobCompleter {
       )
     }
   }
+}
+
+/** FNV-1a, cut to a small integer. It is much cheaper than decoding the key. */
+function hashOfKey({ key }: Operation): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key[at]!, 0x01000193)
+  return hash >> 2
 }
 
 /**

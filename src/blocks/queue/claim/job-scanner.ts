@@ -48,6 +48,8 @@ export interface ScanResult {
    * scan of the whole queue.
    */
   probe?: StoredJob
+  /** The delay until the first row that is not due yet. */
+  dueInMs: number
   /** Whether the next turn of a key waits only for that key's rate limit. */
   isGated?: boolean
   /** The rows from a job that is not due soon to the end of its priority. No scan reads past that job until it is due. */
@@ -138,6 +140,7 @@ export class JobScanner {
       malformed: [],
       isFull: false,
       rescanInMs: Number.POSITIVE_INFINITY,
+      dueInMs: Number.POSITIVE_INFINITY,
     }
     const isAliveBySession = new Map([[session, Promise.resolve(true)]])
     const isAlive = (holder: string): Promise<boolean> => {
@@ -206,6 +209,7 @@ export class JobScanner {
       const dueInMs = this.#dueInMs(job, nowMs)
       if (dueInMs > 0) {
         result.rescanInMs = Math.min(result.rescanInMs, dueInMs)
+        result.dueInMs = Math.min(result.dueInMs, dueInMs)
         if (this.#hasGate(job)) result.isGated = true
         if (dueInMs > DISTANT_MS) result.distant = { from: job.key, to: this.#afterPriority(priority) }
         return this.#afterPriority(priority)

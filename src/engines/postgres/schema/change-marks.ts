@@ -42,7 +42,7 @@ export const changeMarksSql = (schema: string): string => `
         end if;
         part_key := substring(part_key from length(keyspace_prefix) + 1);
         continue when index_prefix || ${bytesSql('row\0')} || part_key = any(operation_keys);
-        continue when request->'operations'->(i - 1)->>'kind' = 'delete' and not existed[i];
+        continue when coalesce(packed_sizes[i] < 0, request->'operations'->(i - 1)->>'kind' = 'delete') and not existed[i];
         index_prefix := index_prefix || ${bytesSql('dirty\0')};
         part_key := case when length(index_prefix) + length(part_key) > ${limits.keyBytesMax} then index_prefix else index_prefix || part_key end;
         continue when part_key = any(operation_keys);
