@@ -1,5 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
+import { jobHintsOf } from '../../../ports/key-value/job-hints.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -72,6 +73,7 @@ export class ClaimLoop {
   readonly #slots: ConcurrencySlots
   readonly #resuming: BackgroundTask
   readonly #looping: Promise<void>
+  readonly #hints: Disposable | undefined
   #inFlightCount = 0
   /** Resolves when nothing is in flight, once `close` waits for that. */
   #drained: Resolvers<void> | undefined
@@ -125,12 +127,14 @@ export class ClaimLoop {
         return check && ((isRateLimited) => this.#endIdleCheck(check, !isRateLimited))
       },
     })
+    this.#hints = jobHintsOf(context.store).onNewJob?.((key) => this.#onNewJob(key))
     this.#looping = this.background.loop(this.closing, () => this.#claim())
   }
 
   /** Stops claiming jobs, and waits for those in flight. */
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#hints?.[Symbol.dispose]()
     this.#endIdleCheck(this.#idleCheck, false)
     this.wake()
     this.#slots.wake()
@@ -184,6 +188,13 @@ export class ClaimLoop {
   hold(): Disposable {
     this.#holds++
     return { [Symbol.dispose]: () => void (--this.#holds === 0 && this.#slots.wake()) }
+  }
+
+  #onNewJob(key: Uint8Array): boolean {
+    if (this.#slots.free === 0 || this.#options.perSecond !== undefined || !this.#claimer.expectJob(key))
+      return false
+    this.wake()
+    return true
   }
 
   /** Ends the wait for a change of the queue. */
