@@ -50,12 +50,14 @@ test.each<[string, string, (steps: Steps) => unknown, ((step: Step) => unknown)?
     await processes.sleep(100)
     expect((await run.state())?.state).toBe(state)
     expect(await run.stop('account deleted')).toBe(true)
-    await expect(run.result({ waitMs: 100 })).rejects.toMatchObject(stopped)
+    const message = expect.stringContaining('during its compensation: account deleted')
+    await expect(run.result({ waitMs: 100 })).rejects.toMatchObject(undo ? { ...stopped, message } : stopped)
     expect([await run.stop(), await run.cancel(), await run.retry(), await run.restart()]).not.toContain(true)
     expect(await saga.retryMany({ state: 'undone' })).toBe(0)
     await processes.sleep(HOUR_MS - 60_000)
     const { steps, ...summary } = (await run.state())!
-    expect(summary).toMatchObject({ state: 'stopped', error: 'account deleted' })
+    const note = undo ? ' (its compensation had begun, so steps may have been compensated)' : ''
+    expect(summary).toMatchObject({ state: 'stopped', error: `account deleted${note}` })
     expect(summary).not.toHaveProperty('isCancelled')
     expect(steps.map((step) => step.state).join()).toMatch(/^done,done(,stopped|,failed)?$/)
     expect(await Array.fromAsync(saga.list({ state: 'stopped', key: 'acme' }))).toEqual([summary])

@@ -267,13 +267,15 @@ export class Journal {
     return this.#inbox.inbox
   }
 
-  /** Reads the inbox again, after a message or a cancellation may have arrived. */
+  /** Reads the inbox again, after a message, a cancellation or a request to stop may have arrived. */
   async readInbox(): Promise<void> {
     const { saga, id, signal } = this.claimed
-    const stored = await this.#context.store.get(this.#inbox.key, { signal })
+    // A transaction cannot put its stop into the inbox, and a later cancellation must not overtake it.
+    const keys = [this.#inbox.key, rowKey(saga, 'interrupt', id)]
+    const [stored, request] = await getMany(this.#context.store, keys, { signal })
     // Keep the newer version of the inbox, because the responses to two reads may arrive out of order.
-    if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
-    this.#noteStop(this.inbox.stop)
+    if (stored!.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored!)
+    this.#noteStop(this.inbox.stop ?? requestedStop(request!, `${saga}/${id}`, this.run))
   }
 
   /** Aborts once `run.stop` is known to have been called. Its reason is an error with the caller's reason as its message. */
@@ -379,7 +381,7 @@ export class Journal {
     const { saga, id } = this.claimed
     const { message } = this.stopSignal.reason as Error
     const record = stoppedState(this.run, message, this.#context.runtime.clock.wallMs())
-    while (!(await this.#release(record, stoppedRows(saga, id, record, message))));
+    while (!(await this.#release(record, stoppedRows(saga, id, this.run, message))));
   }
 
   async #release(record: RunRecord, more: readonly Operation[]): Promise<boolean> {

@@ -57,7 +57,7 @@ export interface RunRecord {
   /** The tie-breaker between sagas that have the same fairness key and started in the same millisecond. */
   readonly order?: number | undefined
   /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */
-  readonly waitsFor?: readonly string[]
+  readonly waitsFor?: readonly string[] | undefined
   /** In a compensation: when the function ended or was cancelled. Earlier releases do not record it. */
   readonly stoppedAt?: number
   /** The generation that `run.stop` ended, with the phase `undone`. An earlier release may have restarted it since. */

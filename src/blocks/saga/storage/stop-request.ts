@@ -32,19 +32,24 @@ export function requestedStop(stored: Stored, name: string, run: RunRecord): str
   return identity === identityOf(run) ? reason : undefined
 }
 
+/** Whether steps may have been compensated before the stop. */
+const isCompensating = ({ phase, stuck, repair }: RunRecord): boolean =>
+  (stuck?.phase ?? phase) === 'undoing' || repair?.fromOrder !== undefined
+
+const describeStop = (run: RunRecord, reason: string): string =>
+  isCompensating(run) ? `${reason} (its compensation had begun, so steps may have been compensated)` : reason
+
 /** Earlier releases read a stopped run as cancelled and compensated, so they leave it alone. */
-export const stoppedState = (
-  { stuck, waitsFor, ...run }: RunRecord,
-  reason: string,
-  nowMs: number,
-): RunRecord => ({
+export const stoppedState = (run: RunRecord, reason: string, nowMs: number): RunRecord => ({
   ...run,
+  stuck: undefined,
+  waitsFor: undefined,
   phase: 'undone',
   stoppedIn: run.generation ?? 0,
   endedAt: Math.ceil(nowMs),
   // The worker that finishes the stop knows the retention.
   dueAt: NEVER,
-  error: reason,
+  error: describeStop(run, reason),
   scopesUndo: true,
   errorDetails: undefined,
   listedAs: undefined,
@@ -55,9 +60,10 @@ export const stoppedState = (
   isHeld: undefined,
 })
 
-/** The writes that go with `stoppedState`: the run's `end` row, and the request for the rest of the work. */
+/** The writes that go with `stoppedState`: the run's `end` row, and the request for the rest of the work. `run` is the state before the stop. */
 export function stoppedRows(saga: string, id: string, run: RunRecord, reason: string): Operation[] {
-  const error = `the saga ${saga}/${id} was stopped without compensation: ${reason}`
+  const how = isCompensating(run) ? 'during its compensation' : 'without compensation'
+  const error = `the saga ${saga}/${id} was stopped ${how}: ${reason}`
   const end = { error, errorDetails: { name: 'DureError', code: 'stopped', message: error }, isStopped: true }
   return [
     { kind: 'put', key: rowKey(saga, 'end', id), value: utf8(JSON.stringify(end)) },

@@ -6,6 +6,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { jobHandleOf } from '../../queue/inspect.ts'
+import { logUnreceived } from '../unreceived.ts'
 import { cancelOpenJobs, fanOutId } from './fan-out.ts'
 import { readRuns } from './find-runs.ts'
 import { idOfInbox } from './inbox.ts'
@@ -76,23 +77,30 @@ function endOrAsk(
     // A lost attempt may have passed its key to any call.
     const last = withKeyTargets(run, new Set(isClaimed ? ['unknown'] : []))
     const stopped = stoppedState(last, inbox.stop ?? reason, runtime.clock.wallMs())
-    const more = stoppedRows(saga, id, run, stopped.error!)
+    const more = stoppedRows(saga, id, run, inbox.stop ?? reason)
     return [{ run: stopped, dueAt: stopped.dueAt, more }, { run: stopped }]
   })
 }
 
-/** Stops the children and cancels the jobs. The run has ended before, so it cannot take that for a failure. */
-async function stopDescendants(context: BlockContext, parent: Run, call: CallOptions): Promise<void> {
+/**
+ * Stops the children and cancels the jobs, and returns the run's steps. The run has ended before, so it cannot take that
+ * for a failure.
+ */
+async function stopDescendants(
+  context: BlockContext,
+  parent: Run,
+  call: CallOptions,
+): Promise<Map<string, StepRecord>> {
   const { store } = context
-  const steps: StepRecord[] = []
+  const steps = new Map<string, StepRecord>()
   for await (const row of store.range(logRange(parent.saga, parent.id), call)) {
     try {
-      if (!['', REPAIR_MARKER].includes(stepOf(row.key))) steps.push(readStep(row, 'a step'))
+      if (!['', REPAIR_MARKER].includes(stepOf(row.key))) steps.set(stepOf(row.key), readStep(row, 'a step'))
     } catch {
       // A malformed step, which `run.state()` shows, must not keep the others' children running.
     }
   }
-  for (const { child, jobs } of steps) {
+  for (const { child, jobs } of steps.values()) {
     if (jobs !== undefined)
       await cancelOpenJobs(store, fanOutId(parent, jobs), jobs.added, (job) =>
         jobHandleOf(context, jobs.queue, job).cancel('its saga was stopped', call),
@@ -104,6 +112,7 @@ async function stopDescendants(context: BlockContext, parent: Run, call: CallOpt
       await stopSaga(context, child.saga, child.id, reason, { ...call, identity: identityOf(run) })
     }
   }
+  return steps
 }
 
 interface Definition {
@@ -146,12 +155,18 @@ async function finishStop(
   if (run !== undefined && run.endedAt === undefined && (identity ?? identityOf(run)) === identityOf(run))
     return false
   if (run !== undefined && isStopped(run) && run.dueAt === NEVER) {
-    await stopDescendants(context, { saga, id, run }, call)
-    await updateSaga(context, saga, id, { ...call, identity: identityOf(run) }, ({ run, isClaimed }) => {
+    const steps = await stopDescendants(context, { saga, id, run }, call)
+    const target = { ...call, identity: identityOf(run) }
+    const inbox = await updateSaga(context, saga, id, target, ({ run, inbox, isClaimed }) => {
       // A child is due at once, so that its parent is notified.
       const dueAt = run.endedAt! + (run.parent === undefined ? keepMs : 0)
-      return [isStopped(run) && run.dueAt === NEVER && !isClaimed ? { run, dueAt } : undefined, undefined]
+      return isStopped(run) && run.dueAt === NEVER && !isClaimed
+        ? [{ run, dueAt }, inbox]
+        : [undefined, undefined]
     })
+    // Only one worker commits that update, so the messages are logged once.
+    if (inbox !== undefined)
+      logUnreceived(context, saga, id, { inbox, steps: run.hasStaleSteps ? new Map() : steps })
   }
   const { key, version } = row
   const removal = { comparisons: [{ key, version }], operations: [{ kind: 'delete', key } as const] }

@@ -26,6 +26,7 @@ import {
   rowKey,
   type StepRecord,
 } from './saga-rows.ts'
+import { requestedStop, stopKey } from './stop-request.ts'
 import { awaitUpdateTurn } from './update-turns.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
@@ -179,7 +180,7 @@ export async function sendMessage(
   return isSent ?? false
 }
 
-/** Cancels a running or completed saga. Returns false if it does not exist, or its compensation has already started. */
+/** Cancels a running or completed saga. Returns false if it does not exist, is being stopped, or its compensation has already started. */
 export async function cancelSaga(
   context: BlockContext,
   saga: string,
@@ -191,7 +192,13 @@ export async function cancelSaga(
   }: RunCall & { readonly cancelledAt?: number | undefined } = {},
   commit?: Commit,
 ): Promise<boolean> {
-  const decide: Decide<boolean> = ({ run, inbox, isClaimed }) => {
+  const { signal, timeoutMs } = call
+  const decide: Decide<boolean> = async ({ run, inbox, isClaimed }) => {
+    if (run.endedAt === undefined) {
+      const request = await context.store.get(stopKey(saga, id), { signal, timeoutMs })
+      if ((inbox.stop ?? requestedStop(request, `${saga}/${id}`, run)) !== undefined)
+        return [undefined, false]
+    }
     const { phase, stuck, endedAt, ...rest } = run
     const undoing: RunRecord = {
       ...rest,
@@ -203,7 +210,6 @@ export async function cancelSaga(
     }
     switch (phase) {
       case 'running':
-        if (inbox.stop !== undefined) return [undefined, false]
         return [{ inbox: { cancelledAt, ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
       case 'stuck':
         return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]
