@@ -2,6 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -67,11 +68,12 @@ export class SagaRunner {
     definition: SagaDefinition,
     eagerStarts: ReadonlyMap<string, EagerStart>,
     closed: AbortSignal,
+    health: BackgroundTask,
   ) {
     this.#context = context
     this.#definition = definition
     this.#eagerStarts = eagerStarts
-    this.#stuck = new StuckSagas(context, definition)
+    this.#stuck = new StuckSagas(context, definition, health)
     this.#code = replayerOf(context, definition)
     this.#held = new HeldRuns(context, definition, this.#stuck)
     this.#residents = new ResidentRuns(context, definition)
@@ -334,7 +336,10 @@ export class SagaRunner {
     waits: { readonly untilMs: number; readonly for: readonly string[] },
     frontier = journal.run.frontier,
   ): Promise<boolean> {
-    const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
+    const nowMs = this.#context.runtime.clock.wallMs()
+    // The queue rounds the current time up, and would hand the run back before its wait has ended.
+    const earliestMs = waits.untilMs > nowMs ? nowMs + 1 : 0
+    const dueAt = Math.ceil(Math.min(Math.max(waits.untilMs, earliestMs), NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
     const isReleased = await journal.release({
       ...journal.run,

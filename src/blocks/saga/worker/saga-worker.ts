@@ -60,7 +60,13 @@ export class SagaWorker implements ClaimRunner, Shutdown {
       onTrouble,
     })
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
-    this.#runner = new SagaRunner(context, definition, this.#eagerStarts, this.#closed.signal)
+    this.#runner = new SagaRunner(
+      context,
+      definition,
+      this.#eagerStarts,
+      this.#closed.signal,
+      this.loop.background,
+    )
     this.#collector = new JobCollector(context, definition, this.#closed.signal)
     void this.#deliver()
     void this.#finishStops()

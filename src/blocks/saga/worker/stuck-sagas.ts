@@ -1,14 +1,14 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
-import { logOf, monitorOf, reportTrouble } from '../../core/monitor.ts'
+import { logOf, reportTrouble } from '../../core/monitor.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
 import type { SagaDefinition } from './saga-definition.ts'
-import { SagaTask } from './saga-task.ts'
 
 /** How often a saga that is stuck in a replay is offered to the workers again. */
 const REPLAY_INTERVAL_MS = 60_000
@@ -19,13 +19,14 @@ type Definition = Pick<SagaDefinition, 'name' | 'onTrouble'>
 export class StuckSagas {
   readonly #context: BlockContext
   readonly #definition: Definition
-  readonly #health: SagaTask
+  readonly #health: BackgroundTask
   #healthTimer: Timer | undefined
 
-  constructor(context: BlockContext, definition: Definition) {
+  /** `health` is the worker's entry in `dure.health()`. */
+  constructor(context: BlockContext, definition: Definition, health: BackgroundTask) {
     this.#context = context
     this.#definition = definition
-    this.#health = new SagaTask(context, definition, 'replay its sagas')
+    this.#health = health
   }
 
   /**
@@ -87,7 +88,6 @@ export class StuckSagas {
     if (!isStuck) this.report(journal.claimed.id, reason, cause, 'a worker can replay it')
     // Another worker may resume the saga, so this one is healthy again when its replays have stopped failing.
     this.#health.degrade(reason)
-    monitorOf(this.#context).workers.add(this.#health)
     this.#healthTimer?.cancel()
     this.#healthTimer = runtime.timer(1.5 * REPLAY_INTERVAL_MS, () => this.clearHealth())
     return true
@@ -118,7 +118,6 @@ export class StuckSagas {
   clearHealth(): void {
     this.#healthTimer?.cancel()
     this.#health.restore()
-    this.#health.close()
   }
 }
 
